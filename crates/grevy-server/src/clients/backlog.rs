@@ -41,6 +41,8 @@ const PATIENCE: Duration = Duration::from_secs(1);
 const SHORT_PATIENCE: Duration = Duration::from_millis(300);
 /// Time without progress after which a client counts as not reading when memory is used up.
 const MOMENT: Duration = Duration::from_millis(20);
+/// Fewest bytes that must leave a full socket to count as progress.
+const STEP: u32 = 32 << 10;
 
 /// Memory that all connections take up.
 #[derive(Debug, Default)]
@@ -143,6 +145,8 @@ pub struct Held {
     input: usize,
     /// When the client last took or sent something while memory was taken up for it.
     progress: Time,
+    /// Bytes that waited in the socket when it became full, or at the last progress since.
+    unsent: u32,
 }
 
 impl Held {
@@ -186,6 +190,18 @@ impl Held {
     /// Records that the client has taken or sent something.
     pub fn progress(&mut self, now: Time) {
         self.progress = now;
+    }
+
+    /// Records how many bytes wait in the full socket. Returns whether so many have left that this is
+    /// progress.
+    pub fn unsent(&mut self, bytes: u32, now: Time) -> bool {
+        self.unsent = self.unsent.max(bytes);
+        let has_drained = self.unsent - bytes >= STEP;
+        if has_drained {
+            self.unsent = bytes;
+            self.progress(now);
+        }
+        has_drained
     }
 
     /// Whether this connection must go so that others have memory. `is_served_late` tells whether the
@@ -287,6 +303,25 @@ mod tests {
         assert_eq!(backlog.let_in(), Some((ClientId(2), SHORT)));
         assert_eq!(backlog.let_in(), Some((ClientId(1), FULL)));
         assert!(!must_wait(SHORT));
+    }
+
+    #[test]
+    fn a_full_socket_that_drains_by_a_step_shows_progress() {
+        let backlog = Backlog::new(0);
+        let mut slow = Held::default();
+        slow.output(&backlog, FULL + 1, 0);
+        backlog.wait(ClientId(1), SHORT);
+        for (millis, unsent, is_progress) in [
+            (1000, 100 * STEP, false),
+            (2000, 100 * STEP, false),
+            (3000, 99 * STEP + 1, false),
+            (4000, 99 * STEP, true),
+            (5000, 99 * STEP, false),
+        ] {
+            assert_eq!(slow.unsent(unsent, at(millis)), is_progress, "at {millis}");
+            let must_go = slow.is_too_much(&backlog, at(millis + 250), || false);
+            assert_eq!(must_go, !is_progress, "at {millis}");
+        }
     }
 
     #[test]

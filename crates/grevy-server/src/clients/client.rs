@@ -402,6 +402,7 @@ impl Client {
                     if parts {
                         self.cork(false);
                     }
+                    self.look_at_socket(wire);
                     wire.drop_sent();
                     self.account(wire);
                     return Ok(Sent::Some);
@@ -434,6 +435,7 @@ impl Client {
                 if parts {
                     self.cork(false);
                 }
+                self.look_at_socket(wire);
                 wire.drop_sent();
                 self.account(wire);
                 Ok(Sent::Some)

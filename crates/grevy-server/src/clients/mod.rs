@@ -15,6 +15,7 @@ pub mod port;
 pub mod refusals;
 mod rush;
 pub mod shared;
+mod unsent;
 pub mod word;
 pub mod workers;
 

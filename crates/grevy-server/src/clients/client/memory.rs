@@ -6,6 +6,7 @@
 
 use super::{Client, Wire};
 use crate::clients::backlog::LARGE_OUTPUT;
+use crate::clients::unsent::unsent;
 use grevy_node::connection::CloseReason;
 use rustix::event::{PollFd, PollFlags, Timespec};
 use std::sync::atomic::Ordering;
@@ -139,7 +140,8 @@ impl Client {
             true => self.takes_more(),
             false => wire.parked || self.has_unreceived(),
         };
-        if wire.held.is_too_much(backlog, now, is_served_late) {
+        let is_too_much = wire.held.is_too_much(backlog, now, is_served_late);
+        if is_too_much && !(has_output && self.look_at_socket(wire)) {
             let reason = CloseReason::OutputLimit(wire.held.bytes());
             self.tell_closing(&reason);
             wire.conn.close(reason);
@@ -148,6 +150,11 @@ impl Client {
             self.hold_output(wire, 0);
             self.abort();
         }
+    }
+
+    /// Notes how much waits in the full socket. Returns whether the client has read from there.
+    pub(super) fn look_at_socket(&self, wire: &mut Wire) -> bool {
+        unsent(&self.socket).is_some_and(|bytes| wire.held.unsent(bytes, self.shared.clock.time()))
     }
 
     /// Whether the socket has room for more output.
