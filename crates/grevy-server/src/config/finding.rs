@@ -60,6 +60,18 @@ pub struct ConfigError {
     pub warnings: Vec<Finding>,
 }
 
+impl ConfigError {
+    /// The file that an argument names, if the error is that there is no such file.
+    pub fn missing_file(&self) -> Option<&str> {
+        self.errors.iter().find_map(|error| match &error.origin {
+            Origin::File(file) if error.text == super::MISSING => {
+                Some(file.trim_start_matches('@'))
+            }
+            _ => None,
+        })
+    }
+}
+
 impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, error) in self.errors.iter().enumerate() {

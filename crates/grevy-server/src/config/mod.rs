@@ -169,7 +169,7 @@ pub fn load(arguments: &Arguments, files: &dyn Files) -> Result<Loaded, ConfigEr
                 }
                 // The argument is a port alone.
                 Ok(None) if path.parse::<u16>().is_ok() => return Err(unusable(path, USAGE)),
-                Ok(None) => return Err(unusable(path, "file is missing")),
+                Ok(None) => return Err(unusable(path, MISSING)),
                 Err(error) => return Err(unusable(path, &unreadable(&error))),
             }
         }
@@ -216,7 +216,7 @@ fn with_files_of_arguments(
         };
         let text = match files.read(Path::new(path)) {
             Ok(Some(bytes)) => properties::decode(&bytes).into_owned(),
-            Ok(None) => return Err(unusable(argument, "file is missing")),
+            Ok(None) => return Err(unusable(argument, MISSING)),
             Err(error) => return Err(unusable(argument, &unreadable(&error))),
         };
         let more = Arguments::parse(arguments::words_of_file(&text));
@@ -229,6 +229,7 @@ fn with_files_of_arguments(
     Ok(all)
 }
 
+const MISSING: &str = "file is missing";
 const USAGE: &str =
     "write one configuration file, or port dataDir [tickTime] [maxClientCnxns], after the command";
 
