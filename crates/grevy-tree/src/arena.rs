@@ -2,9 +2,9 @@
 
 use crate::blobs::{Blob, Blobs};
 use crate::children::Children;
+use crate::prefetch::prefetch;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use core::hint::black_box;
 use grevy_proto::{StatPersisted, Zxid};
 
 /// The root's id: the first id that an arena assigns.
@@ -16,8 +16,6 @@ const VACANT: u32 = u32::MAX - 1;
 /// Marks null data, instead of a length.
 const NULL: u32 = u32::MAX;
 const CHUNK: usize = 1024;
-/// The number of bytes that a processor loads from memory at once.
-const CACHE_LINE: usize = 64;
 
 /// A znode. Takes 72 bytes; most znodes add only their name and data: see [`Extra`].
 pub(crate) struct Node {
@@ -239,17 +237,13 @@ impl Arena {
     /// Brings a znode into the processor's cache, without its name and data: see
     /// [`Arena::touch_bytes`].
     pub(crate) fn touch(&self, id: u32) {
-        let node = self.node(id);
-        black_box((node.czxid, node.data_len));
+        prefetch(self.node(id));
     }
 
     /// Brings a znode's name and the beginning of its data into the processor's cache.
     pub(crate) fn touch_bytes(&self, id: u32) {
         let node = self.node(id);
-        let bytes = self.blobs.get(node.blob, node.blob_len());
-        for line in bytes.chunks(CACHE_LINE).take(4) {
-            black_box(line.first().copied());
-        }
+        prefetch(self.blobs.get(node.blob, node.blob_len()));
     }
 
     /// Replaces a znode's data.

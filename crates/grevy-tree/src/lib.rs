@@ -11,6 +11,7 @@ mod children;
 mod descent;
 mod digest;
 mod index;
+mod prefetch;
 mod warm;
 
 pub mod apply;

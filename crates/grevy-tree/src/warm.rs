@@ -3,43 +3,52 @@
 //! In a large tree, an operation on a znode mostly waits for memory: for the index, the znode, its
 //! name and its data, in turn. Loading many znodes together takes hardly longer than loading one.
 
-use crate::arena::ROOT;
 use crate::tree::Tree;
 
-/// Number of znodes loaded together: about as many loads as a processor keeps in flight.
-const AT_ONCE: usize = 16;
+/// Number of znodes that are asked for together.
+pub(crate) const AT_ONCE: usize = 32;
 
 impl Tree {
     /// Loads the znodes at these paths, which need not be well-formed. Only affects speed.
     pub fn warm<'a>(&self, paths: impl Iterator<Item = &'a [u8]>) {
-        self.warm_hashes(paths.map(|path| self.hash(path)));
+        self.in_groups(paths, |hashes| self.warm_hashes(hashes.iter().copied()));
     }
 
-    /// Loads the znodes whose paths have these hashes.
-    pub(crate) fn warm_hashes(&self, mut paths: impl Iterator<Item = u32>) {
+    /// Calls `warm` with the hashes of up to [`AT_ONCE`] paths at a time.
+    pub(crate) fn in_groups<'a>(
+        &self,
+        mut paths: impl Iterator<Item = &'a [u8]>,
+        warm: impl Fn(&[u32]),
+    ) {
         loop {
             let mut hashes = [0; AT_ONCE];
-            let mut count = 0;
-            for (hash, path) in hashes.iter_mut().zip(&mut paths) {
-                *hash = path;
-                self.index.touch(*hash);
-                count += 1;
-            }
-            let mut ids = [ROOT; AT_ONCE];
-            for (id, hash) in ids.iter_mut().zip(&hashes[..count]) {
-                if let Some(guess) = self.index.guess(*hash) {
-                    self.arena.touch(guess);
-                    *id = guess;
-                }
-            }
-            for id in &ids[..count] {
-                self.arena.touch_bytes(*id);
-            }
-            if count < AT_ONCE {
+            let hashes = fill(&mut hashes, paths.by_ref().map(|path| self.hash(path)));
+            warm(hashes);
+            if hashes.len() < AT_ONCE {
                 return;
             }
         }
     }
+
+    /// Loads the znodes whose paths have these hashes, up to [`AT_ONCE`] of them.
+    pub(crate) fn warm_hashes(&self, hashes: impl Iterator<Item = u32>) {
+        let (mut asked, mut ids) = ([0; AT_ONCE], [0; AT_ONCE]);
+        let asked = fill(&mut asked, hashes.inspect(|hash| self.index.touch(*hash)));
+        let guesses = asked.iter().filter_map(|hash| self.index.guess(*hash));
+        for id in fill(&mut ids, guesses.inspect(|id| self.arena.touch(*id))) {
+            self.arena.touch_bytes(*id);
+        }
+    }
+}
+
+/// Takes as many numbers as `room` has places for, and returns them.
+fn fill(room: &mut [u32], numbers: impl Iterator<Item = u32>) -> &[u32] {
+    let mut count = 0;
+    for (place, number) in room.iter_mut().zip(numbers) {
+        *place = number;
+        count += 1;
+    }
+    &room[..count]
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! The table has linear probing, and keeps 32 bits of the hash beside each id. A lookup mostly touches one
 //! cache line, and growing looks at no znode. The table knows neither paths nor znodes: callers compare them.
 
+use crate::prefetch::prefetch;
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -68,7 +69,7 @@ impl Table {
     /// the waits for memory overlap.
     pub(super) fn touch(&self, hash: u32) {
         if !self.entries.is_empty() {
-            core::hint::black_box(self.entries[self.home(hash)].id);
+            prefetch(&self.entries[self.home(hash)]);
         }
     }
 

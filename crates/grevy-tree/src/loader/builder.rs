@@ -11,7 +11,7 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use grevy_proto::Zxid;
 
-/// Number of znodes whose index entries are brought into the cache together.
+/// Number of znodes by which the index entries are asked for ahead.
 const AHEAD: usize = 16;
 
 /// Builds a tree from batches, in the order in which they were decoded.
@@ -63,18 +63,17 @@ impl Builder {
             self.tree.index.reserve(znodes);
         }
         let mut text = &*batch.text;
-        for records in batch.znodes.chunks(AHEAD) {
-            for record in records {
-                self.tree.index.touch(record.hash);
-                if let Parent::Other(hash) = record.parent {
-                    self.tree.index.touch(hash);
-                }
+        let mut ahead = batch.znodes.iter();
+        for record in ahead.by_ref().take(AHEAD) {
+            self.prefetch(record);
+        }
+        for record in &batch.znodes {
+            if let Some(later) = ahead.next() {
+                self.prefetch(later);
             }
-            for record in records {
-                let znode;
-                (znode, text) = text.split_at(record.text_len());
-                self.znode(&znode[..znode.len() - META], record)?;
-            }
+            let znode;
+            (znode, text) = text.split_at(record.text_len());
+            self.znode(&znode[..znode.len() - META], record)?;
         }
         match batch.end.take() {
             Some(Ok(())) if self.tree.find("").is_none() => Err(LoadError::NoRoot),
@@ -91,6 +90,14 @@ impl Builder {
             self.tree.acls.release(number);
         }
         self.tree
+    }
+
+    /// Asks for the index entries that a znode will need.
+    fn prefetch(&self, record: &Record) {
+        self.tree.index.touch(record.hash);
+        if let Parent::Other(hash) = record.parent {
+            self.tree.index.touch(hash);
+        }
     }
 
     /// Adds a znode. `text` is its path with its data behind it.

@@ -194,8 +194,7 @@ impl Pending {
     /// Brings the records and znodes of these paths into the processor's cache. The paths need not
     /// be well-formed. Only affects speed; see [`Tree::warm`].
     pub fn warm<'a>(&self, tree: &Tree, paths: impl Iterator<Item = &'a [u8]>) {
-        let hashes = paths.map(|path| tree.hash(path));
-        tree.warm_hashes(hashes.filter(|hash| !self.records.touch(*hash)));
+        tree.in_groups(paths, |hashes| tree.warm_hashes(self.records.warm(hashes)));
     }
 
     pub(super) fn begin(&mut self, tree: &Tree) {

@@ -1,9 +1,10 @@
 //! The table of [`Pending`](super::Pending): future znodes by path.
 
 use super::PendingZnode;
+use crate::prefetch::prefetch;
+use crate::warm::AT_ONCE;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::hint::black_box;
 use core::ops::{Index, IndexMut};
 use grevy_proto::Zxid;
 use hashbrown::HashTable;
@@ -13,7 +14,7 @@ use hashbrown::HashTable;
 pub(super) const KEPT: usize = match () {
     () if cfg!(test) => 4,
     () if cfg!(debug_assertions) => 64,
-    () => 1 << 14,
+    () => 1 << 15,
 };
 /// Number of records to examine when looking for one to remove.
 const TRIES: usize = 8;
@@ -73,17 +74,23 @@ impl Records {
         self.index.find(spread(hash), is_it).copied()
     }
 
-    /// Brings the record of a path with this hash into the processor's cache. Returns whether there
-    /// is one.
-    pub(super) fn touch(&self, hash: u32) -> bool {
-        let is_it = |place: &u32| self[*place].hash == hash;
-        let Some(place) = self.index.find(spread(hash), is_it) else {
-            return false;
-        };
-        let Record { path, znode, .. } = &self[*place];
-        let ends = znode.as_ref().map(|znode| (znode.stat.czxid, znode.digest));
-        black_box((path.bytes().next(), ends));
-        true
+    /// Brings the records of paths with these hashes into the processor's cache, in steps like
+    /// [`Tree::warm`](crate::Tree::warm). Returns the hashes without a record.
+    pub(super) fn warm(&self, hashes: &[u32]) -> impl Iterator<Item = u32> {
+        let mut places = [None; AT_ONCE];
+        for (place, hash) in places.iter_mut().zip(hashes) {
+            // A comparison would have to wait for the record. The first guess is mostly right.
+            *place = self.index.find(spread(*hash), |_| true).copied();
+        }
+        for place in places.iter().flatten() {
+            prefetch(&self[*place]);
+        }
+        hashes.iter().zip(places).filter_map(|(hash, place)| {
+            let record = place.map(|place| &self[place]);
+            let record = record.filter(|record| record.hash == *hash);
+            let record = record.inspect(|record| prefetch(record.path.as_bytes()));
+            record.is_none().then_some(*hash)
+        })
     }
 
     /// Adds a record for a path that has none, and returns its place.

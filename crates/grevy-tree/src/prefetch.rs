@@ -1,0 +1,47 @@
+//! Asks the processor to load memory into its cache, without waiting for the result.
+
+/// The number of bytes that a processor loads from memory at once.
+const CACHE_LINE: usize = 64;
+/// Most bytes of a value to ask for. The processor finds out by itself that more will follow.
+const MOST: usize = 4 * CACHE_LINE;
+
+/// Asks for the memory of a value, or for the beginning of a long one. Only affects speed.
+pub(crate) fn prefetch<T: ?Sized>(value: &T) {
+    let start = core::ptr::from_ref(value).cast::<u8>();
+    // A value need not begin with a line.
+    let before = start.addr() % CACHE_LINE;
+    let lines = (before + size_of_val(value).min(MOST)).div_ceil(CACHE_LINE);
+    for number in 0..lines {
+        line(start.wrapping_add(number * CACHE_LINE));
+    }
+}
+
+/// Asks for the line with this address.
+#[cfg(target_arch = "x86_64")]
+#[expect(
+    unsafe_code,
+    reason = "plain loads wait for each other, and took twice the time"
+)]
+fn line(address: *const u8) {
+    use core::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
+    // SAFETY: the instruction changes nothing and never faults. Each x86-64 processor has it.
+    unsafe { _mm_prefetch::<_MM_HINT_T0>(address.cast()) }
+}
+
+/// Asks for the line with this address.
+#[cfg(target_arch = "aarch64")]
+#[expect(unsafe_code, reason = "as for x86-64")]
+fn line(address: *const u8) {
+    // SAFETY: the instruction changes nothing and never faults. Each AArch64 processor has it.
+    unsafe {
+        core::arch::asm!(
+            "prfm pldl1keep, [{}]",
+            in(reg) address,
+            options(nostack, readonly, preserves_flags)
+        );
+    }
+}
+
+/// Does nothing.
+#[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
+fn line(_: *const u8) {}
