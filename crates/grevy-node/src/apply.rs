@@ -21,7 +21,7 @@ use grevy_zab::Output as PeerOutput;
 /// Least time between two replacements of a learner's state because of its digest.
 const DISTRUST_INTERVAL: Duration = Duration::from_secs(15 * 60);
 /// Number of transactions whose znodes are prefetched at once.
-const AHEAD: usize = 16;
+const AHEAD: usize = 32;
 /// Most changes that are made before others may read the tree. Small in builds with assertions, so
 /// that tests and simulations often meet half applied transactions.
 const SLICE: usize = if cfg!(debug_assertions) { 1 } else { 1024 };
@@ -296,6 +296,9 @@ impl Node {
             }
             (_, None) => {}
         }
+        if let Some(record) = long_record {
+            self.keep_buffer(record);
+        }
         if let Some((client, _)) = origin
             && events.are_many()
         {
@@ -351,7 +354,7 @@ impl Node {
         let is_long = may_pause && changes.max(len(txn)) > SLICE;
         let long_record = match (is_long, committed.origin) {
             (true, Some((_, op @ OpCode::Multi))) => access.apart(|| {
-                let mut record = Vec::new();
+                let mut record = core::mem::take(&mut self.encoded);
                 reply::encode_record(op, txn, &applied, &mut record);
                 Some(record)
             }),

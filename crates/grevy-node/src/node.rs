@@ -149,7 +149,7 @@ pub struct Node {
     pub(crate) reaper: Reaper,
     txns_until_snapshot: u64,
     pub(crate) bytes_until_snapshot: u64,
-    /// Encoding buffer, reused.
+    /// Encoding buffer; empty between two uses.
     pub(crate) encoded: Vec<u8>,
     snapshot_running: bool,
     /// The last transaction of the log before which a snapshot is due to be taken.
@@ -375,6 +375,10 @@ impl Node {
 
     /// Returns the next task for the shell.
     pub fn poll(&mut self) -> Option<Output> {
+        if self.outputs.is_empty() {
+            // The next tasks begin at the start of the queue's memory, which is in the processor's cache.
+            self.outputs.clear();
+        }
         self.outputs.pop_front()
     }
 

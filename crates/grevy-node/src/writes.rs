@@ -18,10 +18,8 @@ use grevy_tree::Tree;
 use grevy_tree::prepare::{Context, check_readable};
 use grevy_zab::{EnsembleMembers, MembershipError, Peer};
 
-/// Smallest and largest encoding buffer to keep for reuse, in bytes. After a long entry, the next one
-/// is often as long.
-const KEPT: usize = 16 << 10;
-const MOST_KEPT: usize = 2 << 20;
+/// Largest encoding buffer to keep for reuse, in bytes. New memory takes longer than the encoding.
+const KEPT: usize = 2 << 20;
 
 impl Node {
     /// Submits a client's requests in order, as [`Node::submit`] does. Prefetches the znodes that
@@ -307,15 +305,20 @@ impl Node {
         digest: Option<TxnDigest>,
         origin: Option<(ClientId, OpCode)>,
     ) {
-        self.encoded.clear();
-        encode_entry(&header, txn, digest, &mut self.encoded);
-        let entry: Arc<[u8]> = self.encoded.as_slice().into();
-        self.encoded.clear();
-        let kept = (entry.len() * 2).clamp(KEPT, MOST_KEPT);
-        self.encoded.shrink_to(kept);
+        let mut buffer = core::mem::take(&mut self.encoded);
+        encode_entry(&header, txn, digest, &mut buffer);
+        let entry: Arc<[u8]> = buffer.as_slice().into();
+        self.keep_buffer(buffer);
         // A configuration in it is readable: this server has just written it.
         let configuration = configuration(txn).unwrap_or_default().map(Arc::new);
         self.propose_entry(now, header, entry, configuration, origin);
+    }
+
+    /// Takes the encoding buffer back, for the next transaction or long reply.
+    pub(crate) fn keep_buffer(&mut self, mut buffer: Vec<u8>) {
+        buffer.clear();
+        buffer.shrink_to(KEPT);
+        self.encoded = buffer;
     }
 
     /// Proposes an encoded transaction.

@@ -261,14 +261,18 @@ impl Work {
                     self.state = Next::Ready(*len);
                     return Ok(false);
                 }
-                piece.discard_pending();
-                if *written == 0 {
-                    let header = header::log_header();
-                    piece.room(header.len()).extend_from_slice(&header);
-                }
                 let more = (*len - *written).min(PIECE as u64);
-                let zeros = more as usize - piece.pending();
-                file.write_at(piece.pad(zeros), *written)?;
+                // Only the first piece has more than zeros, so all from the second on are alike.
+                if *written <= PIECE as u64 {
+                    piece.discard_pending();
+                    if *written == 0 {
+                        let header = header::log_header();
+                        piece.room(header.len()).extend_from_slice(&header);
+                    }
+                    piece.pad(more as usize - piece.pending());
+                }
+                let more_in_blocks = (more as usize).next_multiple_of(BLOCK);
+                file.write_at(&piece.pad(0)[..more_in_blocks], *written)?;
                 file.settle(*written, more)?;
                 *written += more;
             }

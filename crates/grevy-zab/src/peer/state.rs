@@ -12,7 +12,11 @@ use grevy_proto::{ServerId, Zxid};
 impl Peer {
     /// Returns the next task.
     pub fn poll(&mut self) -> Option<Output> {
-        let output = self.common.outputs.pop_front()?;
+        let Some(output) = self.common.outputs.pop_front() else {
+            // The next tasks begin at the start of the queue's memory, which is in the processor's cache.
+            self.common.outputs.clear();
+            return None;
+        };
         match (&output, &mut self.role) {
             (Output::Became(part), _) => self.part = part.clone(),
             (Output::Send { link, packet }, Role::Leading(leader)) => {
