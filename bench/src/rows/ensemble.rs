@@ -14,63 +14,79 @@ use crate::server::{Ensemble, Kind};
 use rustix::process::Signal;
 use std::time::Duration;
 
-/// The throughput rows: name, description, mix, requests in flight on each of ten connections, and
-/// whether clients connect to the leader.
-const THROUGHPUT: [(&str, &str, Mix, usize, bool); 8] = [
+/// A number of connections, and of requests in flight on each.
+type Shape = (usize, usize);
+
+/// The throughput rows: name, description, mix, shape, and whether clients connect to the leader.
+const THROUGHPUT: [(&str, &str, Mix, Shape, bool); 10] = [
     (
         "ens-get-leader",
         "getData 10x100 at the leader",
         Mix::Get,
-        100,
+        (10, 100),
         true,
     ),
     (
         "ens-get-follower",
         "getData 10x100 at a follower",
         Mix::Get,
-        100,
+        (10, 100),
         false,
     ),
     (
         "ens-set-leader",
         "setData 10x100 at the leader",
         Mix::Set,
-        100,
+        (10, 100),
         true,
     ),
     (
         "ens-set-follower",
         "setData 10x100 through a follower",
         Mix::Set,
-        100,
+        (10, 100),
+        false,
+    ),
+    (
+        "ens-single-leader",
+        "setData 1x1 at the leader",
+        Mix::Set,
+        (1, 1),
+        true,
+    ),
+    (
+        "ens-single-follower",
+        "setData 1x1 through a follower",
+        Mix::Set,
+        (1, 1),
         false,
     ),
     (
         "ens-mixed-leader",
         "90/10 10x100 at the leader",
         Mix::Mixed,
-        100,
+        (10, 100),
         true,
     ),
     (
         "ens-mixed-follower",
         "90/10 10x100 through a follower",
         Mix::Mixed,
-        100,
+        (10, 100),
         false,
     ),
     (
         "ens-multi",
         "multi of ten setData 10x10 at the leader",
         Mix::Multi,
-        10,
+        (10, 10),
         true,
     ),
     (
         "ens-multi-100",
         "multi of ten setData 10x100 at the leader",
         Mix::Multi,
-        100,
+        (10, 100),
         true,
     ),
 ];
@@ -208,12 +224,12 @@ fn load(bench: &mut Bench<'_>, kind: Kind, names: &[&'static str]) -> Result<()>
             || {},
         )?;
     }
-    for (row, _, mix, depth, at_leader) in THROUGHPUT {
+    for (row, _, mix, (connections, depth), at_leader) in THROUGHPUT {
         if !names.contains(&row) || (is_floor && !at_leader) {
             continue;
         }
         let plan = Closed {
-            connections: 10,
+            connections,
             depth,
             warmup: bench.settings.warmup,
             measure: bench.settings.measure,
