@@ -20,7 +20,7 @@ pub(crate) fn prefetch<T: ?Sized>(value: &T) {
 #[cfg(target_arch = "x86_64")]
 #[expect(
     unsafe_code,
-    reason = "plain loads wait for each other, and took twice the time"
+    reason = "plain loads wait for each other; loading znodes ahead took twice the time with them"
 )]
 fn line(address: *const u8) {
     use core::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
