@@ -101,6 +101,12 @@ def test_wrong_arguments_are_refused(tmp_path, arguments, expected):
     assert expected in done.stderr
 
 
+def test_check_says_where_it_looked_for_a_missing_file(tmp_path):
+    done = grevy("server", "--check", "zo.cfg", cwd=tmp_path)
+    assert done.returncode == 2
+    assert "/zo.cfg; correct the name, or give the file's whole path" in done.stdout
+
+
 def test_unknown_settings_give_warnings(new_server):
     server = new_server({"ticktime": "3", "nobody.knows": "1", "txnLogSizeLimitInKB": "4"})
     server.properties = {"zookeeper.snapCont": "7", "foreign": "1"}

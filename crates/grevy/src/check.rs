@@ -21,11 +21,23 @@ pub fn run(loaded: Result<Loaded, ConfigError>) -> ExitCode {
     };
     print_all("warning", warnings);
     print_all("refusal", errors);
+    if let Some(advice) = loaded.as_ref().err().and_then(advice) {
+        print("advice", &advice);
+    }
     let Ok(loaded) = loaded else {
         return verdict(Some(INVALID_INVOCATION));
     };
     show_warnings();
     verdict(print_found(&server::check(&loaded.config)))
+}
+
+/// Returns the next step if a file that an argument names is missing.
+pub fn advice(error: &ConfigError) -> Option<String> {
+    let path = std::path::absolute(error.missing_file()?).ok()?;
+    let path = path.display();
+    Some(format!(
+        "looked for {path}; correct the name, or give the file's whole path"
+    ))
 }
 
 /// Prints the warnings that the parts of the server log.

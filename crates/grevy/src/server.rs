@@ -92,11 +92,8 @@ pub fn run(arguments: &Arguments) -> ExitCode {
             for error in &error.errors {
                 STDERR.say(&format!("grevy: {error}\n"));
             }
-            if let Some(Ok(path)) = error.missing_file().map(std::path::absolute) {
-                let path = path.display();
-                STDERR.say(&format!(
-                    "grevy: looked for {path}; correct the name, or give the file's whole path\n"
-                ));
+            if let Some(advice) = check::advice(&error) {
+                STDERR.say(&format!("grevy: {advice}\n"));
             }
             return ExitCode::from(INVALID_INVOCATION);
         }
