@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 use grevy_proto::txn::{DIGEST_VERSION, Txn, TxnDigest, TxnEntry, TxnHeader, path_of};
 use grevy_proto::{Decode, Encode, ErrorCode, OpCode, SessionId, Xid, Zxid};
-use grevy_tree::{Applied, Change, ChangeKind, Encoding, Progress, Tree};
+use grevy_tree::{Applied, Change, ChangeKind, Encoding, Progress, Tree, prefetch};
 use grevy_zab::Output as PeerOutput;
 
 /// Least time between two replacements of a learner's state because of its digest.
@@ -185,17 +185,16 @@ impl Node {
     /// Prefetches the znodes of the next transactions. Returns their number, at least one.
     fn look_ahead(&self, tree: &Tree) -> usize {
         let committed = self.peer.committed();
-        let next = self
-            .queue
-            .iter()
-            .take(AHEAD)
-            .map_while(|queued| match queued {
-                Queued::Txn { header, entry, .. } if header.zxid <= committed => Some(entry),
-                _ => None,
-            });
+        let entries = self.queue.iter().map_while(|queued| match queued {
+            Queued::Txn { header, entry, .. } if header.zxid <= committed => Some(&**entry),
+            _ => None,
+        });
+        // The paths of the next call are in these entries.
+        entries.clone().skip(AHEAD).take(AHEAD).for_each(prefetch);
+        let next = entries.take(AHEAD);
         let count = next.clone().count();
         if count > 1 {
-            tree.warm(next.filter_map(|entry| path_of(entry)));
+            tree.warm(next.filter_map(path_of));
         }
         count.max(1)
     }

@@ -12,6 +12,7 @@ mod long_requests;
 pub mod peers;
 mod quota_warnings;
 mod storage;
+mod traffic;
 mod waiting;
 
 use crate::audit::AuditLog;
@@ -43,6 +44,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use tokio::sync::{Notify, watch};
+use traffic::Traffic;
 use waiting::Waiting;
 
 /// The node, with everything that its outputs concern.
@@ -172,6 +174,7 @@ impl Driver {
             clients,
             before,
             now: self.clock.now(),
+            traffic: Traffic::default(),
             after: Deferred::default(),
         };
         call.settle();

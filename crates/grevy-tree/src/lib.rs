@@ -37,6 +37,7 @@ pub use ephemeral_type::EphemeralType;
 pub use hindsight::Hindsight;
 pub use loader::{Fed, LoadError, Loader};
 pub use permission::Schemes;
+pub use prefetch::prefetch;
 pub use prepare::{Context, Pending, PrepareConfig, Prepared, WriteRequest};
 pub use quota::{Quota, QuotaLimits, QuotaUsage, StatsTrack};
 pub use replay::Replay;

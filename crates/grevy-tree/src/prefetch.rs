@@ -6,7 +6,8 @@ const CACHE_LINE: usize = 64;
 const MOST: usize = 4 * CACHE_LINE;
 
 /// Asks for the memory of a value, or for the beginning of a long one. Only affects speed.
-pub(crate) fn prefetch<T: ?Sized>(value: &T) {
+#[inline]
+pub fn prefetch<T: ?Sized>(value: &T) {
     let start = core::ptr::from_ref(value).cast::<u8>();
     // A value need not begin with a line.
     let before = start.addr() % CACHE_LINE;
@@ -22,6 +23,7 @@ pub(crate) fn prefetch<T: ?Sized>(value: &T) {
     unsafe_code,
     reason = "plain loads wait for each other; loading znodes ahead took twice the time with them"
 )]
+#[inline]
 fn line(address: *const u8) {
     use core::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
     // SAFETY: the instruction changes nothing and never faults. Each x86-64 processor has it.
@@ -31,6 +33,7 @@ fn line(address: *const u8) {
 /// Asks for the line with this address.
 #[cfg(target_arch = "aarch64")]
 #[expect(unsafe_code, reason = "as for x86-64")]
+#[inline]
 fn line(address: *const u8) {
     // SAFETY: the instruction changes nothing and never faults. Each AArch64 processor has it.
     unsafe {

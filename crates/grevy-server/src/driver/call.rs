@@ -1,6 +1,7 @@
 //! One call of the node: how the server does each step that follows from it.
 
 use super::peers::Peers;
+use super::traffic::Traffic;
 use super::{Deferred, Driver};
 use crate::clients::map::ClientAccess;
 use crate::storage::log_queue::LogItem;
@@ -20,6 +21,8 @@ pub struct Call<'a> {
     /// The node's counters before the call.
     pub before: Tally,
     pub now: Now,
+    /// Tasks that wait to be carried out together.
+    pub traffic: Traffic,
     pub after: Deferred,
 }
 
@@ -62,7 +65,69 @@ impl Shell for Call<'_> {
         self.after.need_whole_tree.extend(waited);
     }
 
+    #[inline]
     fn carry_out(&mut self, output: Output) {
+        let other = match output {
+            Output::Peer(output) => self.traffic.add(output).map(Output::Peer),
+            other => Some(other),
+        };
+        if other.is_some() || self.traffic.is_full() {
+            self.carry_out_traffic();
+        }
+        if let Some(output) = other {
+            self.carry_out_alone(output);
+        }
+    }
+
+    fn finish(&mut self) {
+        self.carry_out_traffic();
+        let (driver, node, now) = (self.driver, &mut self.node, self.now);
+        if *node.tally() != self.before {
+            let leads = node.peer().leads();
+            driver
+                .metrics
+                .count(&self.before, node.tally(), leads, now.wall_ms);
+        }
+        let is_idle = node.outstanding() == 0;
+        let intake = &driver.clients.intake;
+        intake.applied(node.decided(), node.applied(), is_idle);
+        let noted = node.take_noted();
+        if noted != Noted::default() {
+            driver.metrics.note(&noted);
+        }
+        if driver.peers.is_some() {
+            driver.alarm.set(node.next_timeout());
+            driver.ensemble.settled(node, now.time, &driver.metrics);
+        }
+    }
+}
+
+impl Call<'_> {
+    /// Carries out the tasks that were collected.
+    fn carry_out_traffic(&mut self) {
+        if self.traffic.is_empty() {
+            return;
+        }
+        let (driver, traffic) = (self.driver, std::mem::take(&mut self.traffic));
+        let (watch, metrics) = (&driver.ensemble, &*driver.metrics);
+        if let Some(peers) = &driver.peers {
+            for (link, packets) in traffic.packets {
+                peers.with(link, &mut self.after.links, |link| link.push_all(&packets));
+            }
+        }
+        if !traffic.entries.is_empty() {
+            let entries = traffic.entries.iter().map(|it| (it.zxid, &*it.bytes));
+            watch.appended(&self.node, entries, self.now, metrics);
+            metrics.log_entries.add(traffic.entries.len() as u64);
+            driver.log.append(traffic.entries);
+        }
+        if let Some(zxid) = traffic.acknowledged {
+            watch.acknowledged(zxid, self.now, metrics);
+        }
+    }
+
+    /// Carries out a task that is not collected.
+    fn carry_out_alone(&mut self, output: Output) {
         let driver = self.driver;
         match output {
             Output::Peer(output) => self.carry_out_for_peer(output),
@@ -98,29 +163,6 @@ impl Shell for Call<'_> {
         }
     }
 
-    fn finish(&mut self) {
-        let (driver, node, now) = (self.driver, &mut self.node, self.now);
-        if *node.tally() != self.before {
-            let leads = node.peer().leads();
-            driver
-                .metrics
-                .count(&self.before, node.tally(), leads, now.wall_ms);
-        }
-        let is_idle = node.outstanding() == 0;
-        let intake = &driver.clients.intake;
-        intake.applied(node.decided(), node.applied(), is_idle);
-        let noted = node.take_noted();
-        if noted != Noted::default() {
-            driver.metrics.note(&noted);
-        }
-        if driver.peers.is_some() {
-            driver.alarm.set(node.next_timeout());
-            driver.ensemble.settled(node, now.time, &driver.metrics);
-        }
-    }
-}
-
-impl Call<'_> {
     /// Carries out a task of the ensemble protocol.
     fn carry_out_for_peer(&mut self, output: PeerOutput) {
         let Self {
@@ -141,10 +183,6 @@ impl Call<'_> {
             _ => {}
         }
         match output {
-            PeerOutput::Append { zxid, entry } => {
-                driver.metrics.log_entries.add(1);
-                driver.log.push(LogItem::Append { zxid, entry });
-            }
             PeerOutput::Note(note) => info!("{note}"),
             PeerOutput::Warning(warning) => warn!("{warning}"),
             output => {

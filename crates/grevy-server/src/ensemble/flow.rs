@@ -9,7 +9,6 @@ use crate::metrics::ServerMetrics;
 use grevy_node::{Peer, Time};
 use grevy_proto::{ServerId, Zxid};
 use std::collections::{BTreeMap, VecDeque};
-use std::time::Duration;
 
 /// Number of proposals to remember. Servers that lag further behind are not measured.
 const REMEMBERED: usize = 1 << 14;
@@ -66,15 +65,18 @@ impl Flow {
         self.push(zxid, now.0);
     }
 
-    /// Notes that a proposal, made at `made_ms` since 1970, has come from the leader.
-    pub fn received(&mut self, zxid: Zxid, made_ms: i64, now_ms: i64, metrics: &ServerMetrics) {
-        let (made, now) = (micros(made_ms), micros(now_ms));
-        self.push(zxid, made);
-        if now >= made {
-            metrics
-                .proposal_latency
-                .add(Duration::from_micros(now - made));
-        }
+    /// Notes that proposals have come from the leader, each with the time when it was made, in ms since 1970.
+    pub fn received(
+        &mut self,
+        proposals: impl IntoIterator<Item = (Zxid, i64)>,
+        now_ms: i64,
+        metrics: &ServerMetrics,
+    ) {
+        let latencies = proposals.into_iter().filter_map(|(zxid, made_ms)| {
+            self.push(zxid, micros(made_ms));
+            micros(now_ms).checked_sub(micros(made_ms))
+        });
+        metrics.proposal_latency.add_each(latencies);
     }
 
     fn push(&mut self, zxid: Zxid, made: u64) {
@@ -123,9 +125,8 @@ impl Flow {
 
     /// Notes that this learner acknowledges everything up to `zxid`.
     pub fn acknowledged(&mut self, zxid: Zxid, now_ms: i64, metrics: &ServerMetrics) {
-        if let Some((count, total)) = self.measure(None, zxid, micros(now_ms)) {
-            let latency = &metrics.ack_creation_latency;
-            latency.add_batch(count, total, total / count);
+        if let Some(latencies) = self.latencies(None, zxid, micros(now_ms)) {
+            metrics.ack_creation_latency.add_each(latencies);
         }
         self.drop_until(zxid);
     }
@@ -140,6 +141,18 @@ impl Flow {
     /// The number of proposals that `who` has acknowledged since the last call, and their total
     /// time in µs.
     fn measure(&mut self, who: Option<ServerId>, until: Zxid, now: u64) -> Option<(u64, u64)> {
+        let latencies = self.latencies(who, until, now)?;
+        let count = latencies.len() as u64;
+        (count > 0).then(|| (count, latencies.sum()))
+    }
+
+    /// The time of each proposal that `who` has acknowledged since the last call, in µs.
+    fn latencies(
+        &mut self,
+        who: Option<ServerId>,
+        until: Zxid,
+        now: u64,
+    ) -> Option<impl ExactSizeIterator<Item = u64>> {
         let before = self.measured.entry(who).or_insert(Zxid(-1));
         if until <= *before {
             return None;
@@ -150,9 +163,7 @@ impl Flow {
         let start = index(from)?.min(self.made.len());
         let end = index(Zxid(until.0 + 1))?.min(self.made.len());
         let made = self.made.range(start..end.max(start));
-        let count = made.len() as u64;
-        let total = made.map(|made| now.saturating_sub(*made)).sum();
-        (count > 0).then_some((count, total))
+        Some(made.map(move |made| now.saturating_sub(*made)))
     }
 
     /// Forgets everything, because the server plays another part.

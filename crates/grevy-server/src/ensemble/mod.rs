@@ -19,7 +19,7 @@ use flow::Flow;
 use grevy_node::{Node, Now, PeerOutput as Output, Time};
 use grevy_proto::quorum::Packet;
 use grevy_proto::txn::TxnHeader;
-use grevy_proto::{Decode, Reader};
+use grevy_proto::{Decode, Reader, Zxid};
 use parking_lot::Mutex;
 use roles::{Line, Roles};
 use std::time::Duration;
@@ -64,33 +64,55 @@ impl EnsembleWatch {
         if !peer.is_member() || !is_of_interest(output) {
             return false;
         }
-        let mut inner = self.0.lock();
-        let Inner { roles, flow } = &mut *inner;
         match output {
-            Output::Append { zxid, entry } if peer.leads() => {
-                flow.proposed(*zxid, entry.len(), now.time);
-            }
-            Output::Append { zxid, entry } if peer.leader_link().is_some() => {
-                if let Ok(header) = TxnHeader::decode(&mut Reader::new(entry)) {
-                    flow.received(*zxid, header.time, now.wall_ms, metrics);
-                }
-            }
+            Output::Append { zxid, entry } => self.appended(node, [(*zxid, &**entry)], now, metrics),
             Output::Send {
                 packet: Packet::Ack(zxid),
                 ..
-            } => flow.acknowledged(*zxid, now.wall_ms, metrics),
-            Output::Append { .. } => {}
+            } => self.acknowledged(*zxid, now, metrics),
             _ => {
+                let mut inner = self.0.lock();
                 if let Output::Became(_) = output {
-                    flow.end();
+                    inner.flow.end();
                 }
-                let line = roles.output(peer, output, now.time, metrics);
+                let line = inner.roles.output(peer, output, now.time, metrics);
                 let is_told = line.is_some();
                 line.into_iter().for_each(tell);
                 return is_told;
             }
         }
         false
+    }
+
+    /// Notes the entries that the node gives to its log.
+    pub fn appended<'a>(
+        &self,
+        node: &Node,
+        entries: impl IntoIterator<Item = (Zxid, &'a [u8])>,
+        now: Now,
+        metrics: &ServerMetrics,
+    ) {
+        let peer = node.peer();
+        if !peer.is_member() {
+            return;
+        }
+        let flow = &mut self.0.lock().flow;
+        if peer.leads() {
+            for (zxid, entry) in entries {
+                flow.proposed(zxid, entry.len(), now.time);
+            }
+        } else if peer.leader_link().is_some() {
+            let made = entries.into_iter().filter_map(|(zxid, entry)| {
+                let header = TxnHeader::decode(&mut Reader::new(entry)).ok()?;
+                Some((zxid, header.time))
+            });
+            flow.received(made, now.wall_ms, metrics);
+        }
+    }
+
+    /// Notes that this learner acknowledges everything up to `zxid`.
+    pub fn acknowledged(&self, zxid: Zxid, now: Now, metrics: &ServerMetrics) {
+        self.0.lock().flow.acknowledged(zxid, now.wall_ms, metrics);
     }
 
     /// Notes that the node was called and that its outputs are carried out.

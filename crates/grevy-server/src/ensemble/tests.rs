@@ -460,9 +460,8 @@ fn latencies_of_proposals_are_measured() {
     assert!(flow.is_under_way());
 
     let mut learner = Flow::default();
-    for (number, made) in [(7, 1000), (8, 1010), (9, 1030)] {
-        learner.received(Zxid(number), made, 1040, &member.metrics);
-    }
+    let proposals = [(Zxid(7), 1000), (Zxid(8), 1010), (Zxid(9), 1030)];
+    learner.received(proposals, 1040, &member.metrics);
     learner.acknowledged(Zxid(8), 1050, &member.metrics);
     learner.acknowledged(Zxid(8), 1060, &member.metrics);
     let told = |times: &crate::metrics::Times| (times.read().count(), times.read().sum());
@@ -472,7 +471,7 @@ fn latencies_of_proposals_are_measured() {
     assert!(!learner.is_under_way());
     // Proposals from before are not measured.
     learner.acknowledged(Zxid(5), 1060, &member.metrics);
-    learner.received(Zxid(40), 2000, 1000, &member.metrics);
+    learner.received([(Zxid(40), 2000)], 1000, &member.metrics);
     assert_eq!(
         told(&member.metrics.proposal_latency).0,
         3,

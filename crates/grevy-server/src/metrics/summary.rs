@@ -31,6 +31,15 @@ impl Times {
         self.0.add(1, micros, micros);
     }
 
+    /// Adds durations in µs. Equal ones in a row cost as much as one.
+    pub fn add_each(&self, micros: impl IntoIterator<Item = u64>) {
+        let mut micros = micros.into_iter().peekable();
+        while let Some(time) = micros.next() {
+            let count = 1 + std::iter::from_fn(|| micros.next_if_eq(&time)).count() as u64;
+            self.0.add(count, time.saturating_mul(count), time);
+        }
+    }
+
     /// Adds `count` durations that took `total_micros` together. `sample` stands for each of them
     /// in the least and greatest value and in percentiles.
     pub fn add_batch(&self, count: u64, total_micros: u64, sample: u64) {
@@ -288,6 +297,17 @@ mod tests {
         assert_eq!(times.read().avg(), 0.0);
         assert_eq!(times.read().min(), 0);
         assert_eq!(times.read().quantile(0.5), None);
+    }
+
+    #[test]
+    fn durations_count_the_same_one_by_one_and_together() {
+        let (single, together) = (Times::advanced(), Times::advanced());
+        let all = [9000, 9000, 0, 9000, 40, 40, 40];
+        for micros in all {
+            single.add(Duration::from_micros(micros));
+        }
+        together.add_each(all);
+        assert_eq!(together.read(), single.read());
     }
 
     #[test]

@@ -1,8 +1,10 @@
 //! The queue for the disk. Everything that queues up during one sync goes out with the next (group
 //! commit).
 
+mod entries;
 mod vigil;
 
+pub use entries::Entries;
 pub use vigil::Vigil;
 
 use grevy_node::missed::Ask;
@@ -25,6 +27,8 @@ pub enum LogItem {
         /// Its bytes.
         entry: Arc<[u8]>,
     },
+    /// Write several entries.
+    AppendAll(Entries),
     /// Begin a new file with the next entry.
     Roll,
     /// Start writing a snapshot. The next entry begins a new file, unless the last one has only entries
@@ -85,14 +89,22 @@ impl fmt::Debug for Received {
 }
 
 impl LogItem {
-    /// Whether it is an entry to be written.
+    /// Whether it has entries to be written.
     pub fn is_entry(&self) -> bool {
-        matches!(self, Self::Append { .. })
+        matches!(self, Self::Append { .. } | Self::AppendAll(_))
+    }
+
+    /// The number of tasks that it stands for.
+    pub fn tasks(&self) -> usize {
+        match self {
+            Self::AppendAll(entries) => entries.iter().len(),
+            _ => 1,
+        }
     }
 
     /// Whether the entries before it must be durable.
     pub fn needs_sync(&self) -> bool {
-        !matches!(self, Self::Append { .. } | Self::LookBack(_))
+        !self.is_entry() && !matches!(self, Self::LookBack(_))
     }
 }
 
@@ -108,6 +120,15 @@ impl LogQueue {
     /// first of many tasks alone.
     pub fn push(&self, item: LogItem) {
         self.items.lock().push(item);
+    }
+
+    /// Queues entries to be written, as [`push`](Self::push) does.
+    pub fn append(&self, entries: Vec<LogEntry>) {
+        if let Some(copies) = Entries::copy(&entries) {
+            return self.push(LogItem::AppendAll(copies));
+        }
+        let shared = |LogEntry { zxid, bytes }| LogItem::Append { zxid, entry: bytes };
+        self.items.lock().extend(entries.into_iter().map(shared));
     }
 
     /// Wakes the log's thread, if it waits and there is something to do.
@@ -151,6 +172,47 @@ impl LogQueue {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn entries(first: i64, lengths: &[usize]) -> Vec<LogEntry> {
+        let entry = |(zxid, len): (i64, &usize)| LogEntry {
+            zxid: Zxid(zxid),
+            bytes: vec![zxid as u8; *len].into(),
+        };
+        (first..).zip(lengths).map(entry).collect()
+    }
+
+    #[test]
+    fn short_and_long_entries_come_out_whole_and_in_order() {
+        let queue = LogQueue::default();
+        let mut expected = Vec::new();
+        for lengths in [&[40, 0, 2048][..], &[33], &[50, 100_000, 60], &[], &[1, 2]] {
+            let more = entries(expected.len() as i64, lengths);
+            expected.extend(more.clone());
+            queue.append(more);
+        }
+        let mut batch = Vec::new();
+        assert!(queue.take(&mut batch, Duration::ZERO, false));
+        assert_eq!(batch.iter().map(LogItem::tasks).sum::<usize>(), 9);
+        let own = |(zxid, bytes): (Zxid, &[u8])| LogEntry {
+            zxid,
+            bytes: bytes.into(),
+        };
+        let found = batch.iter().flat_map(|item| match item {
+            LogItem::Append { zxid, entry } => vec![own((*zxid, entry))],
+            LogItem::AppendAll(entries) => entries.iter().map(own).collect(),
+            other => panic!("{other:?}"),
+        });
+        assert_eq!(found.collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn copied_entries_are_forgotten_like_shared_ones() {
+        let queue = LogQueue::default();
+        queue.append(entries(1, &[40, 40]));
+        queue.append(entries(3, &[40]));
+        queue.forget_entries();
+        assert!(!queue.has_items());
+    }
 
     #[test]
     fn wake_ups_without_an_item_do_not_end_the_wait() {

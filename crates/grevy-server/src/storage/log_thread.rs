@@ -136,8 +136,8 @@ pub fn run(shared: &Arc<Shared>, mut files: Files, helpers: &mut Helpers) -> boo
         }
         let patience = unsynced_since.map_or(deleted::INTERVAL, |_| IDLE);
         let is_idle = !shared.log.take(&mut batch, patience, are_many);
-        are_many = batch.len() >= MANY;
-        was_one = batch.len() == 1;
+        let tasks: usize = batch.iter().map(LogItem::tasks).sum();
+        (are_many, was_one) = (tasks >= MANY, tasks == 1);
         if unsynced_since.is_some_and(|since| is_idle || since.elapsed() > MARK_INTERVAL) {
             if let Err(error) = files.log.sync_mark() {
                 give_up(shared, &error.into());
@@ -228,25 +228,11 @@ fn write(
         }
         match item {
             LogItem::Append { zxid, entry } => {
-                // A server that runs alone begins an epoch when the counter of the last one is used
-                // up. The epoch files must say so before the log has an entry of it.
-                if shared.is_alone() && zxid.epoch() > files.epochs.current() {
-                    save_epochs(&mut files.epochs, zxid.epoch(), zxid.epoch())?;
-                }
-                // From now on, this server has data that no ensemble agreed on.
-                if shared.is_alone() && !helpers.noted_origin {
-                    save_origin(shared, &mut files.epochs)?;
-                    helpers.noted_origin = true;
-                }
-                files.log.append(zxid, &entry)?;
-                let ends_file = is_restore(&entry);
-                let entries = unsynced.map_or(0, |unsynced: Unsynced| unsynced.entries);
-                unsynced = Some(Unsynced {
-                    last: zxid,
-                    entries: entries + 1,
-                });
-                if ends_file {
-                    commit(shared, &mut files.log, unsynced.take())?;
+                append(shared, &mut files, helpers, &mut unsynced, zxid, &entry)?;
+            }
+            LogItem::AppendAll(entries) => {
+                for (zxid, entry) in entries.iter() {
+                    append(shared, &mut files, helpers, &mut unsynced, zxid, entry)?;
                 }
             }
             LogItem::Roll => files.log.roll()?,
@@ -286,6 +272,36 @@ fn write(
     commit(shared, &mut files.log, unsynced)?;
     looking_back::answer(shared, asks);
     Ok((files, next))
+}
+
+/// Appends an entry to the log, and notes it in `unsynced`. Commits the log if the entry ends its file.
+fn append(
+    shared: &Arc<Shared>,
+    files: &mut Files,
+    helpers: &mut Helpers,
+    unsynced: &mut Option<Unsynced>,
+    zxid: Zxid,
+    entry: &[u8],
+) -> Result<(), Failure> {
+    // A server that runs alone begins an epoch when the counter of the last one is used up. The
+    // epoch files must say so before the log has an entry of it.
+    if shared.is_alone() && zxid.epoch() > files.epochs.current() {
+        save_epochs(&mut files.epochs, zxid.epoch(), zxid.epoch())?;
+    }
+    // From now on, this server has data that no ensemble agreed on.
+    if shared.is_alone() && !helpers.noted_origin {
+        save_origin(shared, &mut files.epochs)?;
+        helpers.noted_origin = true;
+    }
+    files.log.append(zxid, entry)?;
+    *unsynced = Some(Unsynced {
+        last: zxid,
+        entries: unsynced.map_or(0, |unsynced| unsynced.entries) + 1,
+    });
+    if is_restore(entry) {
+        commit(shared, &mut files.log, unsynced.take())?;
+    }
+    Ok(())
 }
 
 /// Saves which history this is and who must agree on it, before the epoch in which they do.

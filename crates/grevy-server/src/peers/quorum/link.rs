@@ -106,6 +106,25 @@ impl Default for Out {
 }
 
 impl Out {
+    /// Encodes a packet behind all others.
+    fn push(&mut self, packet: &Packet) {
+        match self.pieces.back() {
+            Some(Piece::Bytes(bytes)) if bytes.len() < PIECE => {}
+            before => {
+                // A long queue is likely to grow.
+                let more = before.map_or(0, |_| PIECE + MARGIN);
+                let mut room = self.spare.pop().unwrap_or_default();
+                room.reserve(more);
+                self.pieces.push_back(Piece::Bytes(room));
+            }
+        }
+        if let Some(Piece::Bytes(bytes)) = self.pieces.back_mut() {
+            let before = bytes.len();
+            packet.encode(bytes);
+            self.queued += bytes.len() - before;
+        }
+    }
+
     /// Restores the usual limit once no snapshot is queued and the queue is within that limit.
     fn restore_limit(&mut self) {
         let is_snapshot = |piece: &Piece| matches!(piece, Piece::Snapshot(_));
@@ -176,31 +195,24 @@ impl Link {
 
     /// Queues a packet.
     pub fn push(&self, packet: &Packet) {
+        self.push_all(std::slice::from_ref(packet));
+    }
+
+    /// Queues packets.
+    pub fn push_all(&self, packets: &[Packet]) {
         let mut out = self.out.lock();
         if out.is_ending || out.is_over {
             return;
         }
-        match out.pieces.back() {
-            Some(Piece::Bytes(bytes)) if bytes.len() < PIECE => {}
-            before => {
-                // A long queue is likely to grow.
-                let more = before.map_or(0, |_| PIECE + MARGIN);
-                let mut room = out.spare.pop().unwrap_or_default();
-                room.reserve(more);
-                out.pieces.push_back(Piece::Bytes(room));
+        for packet in packets {
+            out.push(packet);
+            if out.queued > out.limit {
+                *out = Out {
+                    is_over: true,
+                    ..Out::default()
+                };
+                return self.woken.notify_one();
             }
-        }
-        if let Some(Piece::Bytes(bytes)) = out.pieces.back_mut() {
-            let before = bytes.len();
-            packet.encode(bytes);
-            out.queued += bytes.len() - before;
-        }
-        if out.queued > out.limit {
-            *out = Out {
-                is_over: true,
-                ..Out::default()
-            };
-            self.woken.notify_one();
         }
     }
 
