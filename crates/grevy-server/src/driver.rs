@@ -8,6 +8,7 @@ pub mod alarm;
 mod call;
 mod clients;
 mod events;
+mod last_commit;
 mod long_requests;
 pub mod peers;
 mod quota_warnings;
@@ -35,6 +36,7 @@ use grevy_node::{ClientId, CloseReason, Node, NodeConfig, Shell, Status};
 use grevy_proto::{SessionId, Zxid};
 use grevy_tree::Tree;
 use grevy_tree::watch::WatchTable;
+use last_commit::LastCommit;
 use long_requests::LongRequests;
 use parking_lot::{Mutex, MutexGuard};
 use peers::{Peers, discard};
@@ -76,6 +78,8 @@ pub struct Driver {
     pub log: Arc<LogQueue>,
     /// The link to other servers; `None` if the server runs alone.
     peers: Option<Peers>,
+    /// The wait of a leader's last COMMIT for the next proposal.
+    last_commit: LastCommit,
     /// The server's history as a member of an ensemble, for logs and metrics.
     pub ensemble: EnsembleWatch,
     /// The audit log, if it is on.
@@ -132,6 +136,7 @@ impl Driver {
             quota_warnings: QuotaWarnings::default(),
             log: Arc::default(),
             peers,
+            last_commit: LastCommit::default(),
             ensemble: EnsembleWatch::new(clock.time()),
             audit,
             stats: Arc::default(),
@@ -217,6 +222,9 @@ impl Driver {
         discard(after.forgotten);
         self.clients.resume(after.need_whole_tree);
         self.quota_warnings.tell(after.exceeded_quotas, &self.tree);
+        if let Some(queued) = after.last_commit {
+            self.last_commit.wait(queued);
+        }
         outbox::send_soon(after.links);
         if after.drops_clients {
             for client in self.clients.all() {
@@ -275,6 +283,8 @@ impl Driver {
 struct Deferred {
     /// Links with something to send.
     links: Vec<Arc<Link>>,
+    /// Present if the links have only a COMMIT to send, for which no request waits.
+    last_commit: Option<last_commit::Queued>,
     /// Quotas that were exceeded by what was applied.
     exceeded_quotas: BTreeSet<Box<str>>,
     /// Whether clients may have frames that waited.

@@ -80,6 +80,9 @@ impl Shell for Call<'_> {
     }
 
     fn finish(&mut self) {
+        if self.has_only_last_commit() {
+            self.after.last_commit = Some(self.driver.last_commit.queued());
+        }
         self.carry_out_traffic();
         let (driver, node, now) = (self.driver, &mut self.node, self.now);
         if *node.tally() != self.before {
@@ -103,6 +106,14 @@ impl Shell for Call<'_> {
 }
 
 impl Call<'_> {
+    /// Whether other servers are to hear only that the last write is committed, whose client has its reply from here.
+    fn has_only_last_commit(&self) -> bool {
+        self.traffic.is_one_commit()
+            && self.after.links.is_empty()
+            && self.node.outstanding() == 0
+            && self.clients.has_replies()
+    }
+
     /// Carries out the tasks that were collected.
     fn carry_out_traffic(&mut self) {
         if self.traffic.is_empty() {
@@ -120,6 +131,7 @@ impl Call<'_> {
             watch.appended(&self.node, entries, self.now, metrics);
             metrics.log_entries.add(traffic.entries.len() as u64);
             driver.log.append(traffic.entries);
+            driver.last_commit.proposed();
         }
         if let Some(zxid) = traffic.acknowledged {
             watch.acknowledged(zxid, self.now, metrics);

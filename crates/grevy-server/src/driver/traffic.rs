@@ -47,6 +47,12 @@ impl Traffic {
         self.count >= MOST
     }
 
+    /// Whether the only tasks are to send one COMMIT on each of some links.
+    pub fn is_one_commit(&self) -> bool {
+        let is_commit = |(_, packets): &(_, Vec<_>)| matches!(packets[..], [Packet::Commit(_)]);
+        !self.is_empty() && self.entries.is_empty() && self.packets.iter().all(is_commit)
+    }
+
     fn packets_for(&mut self, link: LinkId) -> &mut Vec<Packet> {
         let known = self.packets.iter().position(|(other, _)| *other == link);
         let place = known.unwrap_or_else(|| {
@@ -91,6 +97,24 @@ mod tests {
         ];
         assert_eq!(traffic.packets, expected);
         assert_eq!(traffic.acknowledged, Some(Zxid(5)));
+    }
+
+    #[test]
+    fn a_commit_is_alone_only_without_any_other_task() {
+        let commit = |link| send(link, Packet::Commit(Zxid(1)));
+        let (zxid, entry) = (Zxid(2), std::sync::Arc::<[u8]>::from([0]));
+        let append = Output::Append { zxid, entry };
+        for (tasks, is_alone) in [
+            (vec![commit(1), commit(2)], true),
+            (vec![], false),
+            (vec![commit(1), commit(2), commit(1)], false),
+            (vec![commit(1), send(2, Packet::Ack(zxid))], false),
+            (vec![commit(1), append], false),
+        ] {
+            let mut traffic = Traffic::default();
+            assert!(tasks.into_iter().all(|task| traffic.add(task).is_none()));
+            assert_eq!(traffic.is_one_commit(), is_alone, "{traffic:?}");
+        }
     }
 
     #[test]

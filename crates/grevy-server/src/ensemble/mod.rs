@@ -65,7 +65,9 @@ impl EnsembleWatch {
             return false;
         }
         match output {
-            Output::Append { zxid, entry } => self.appended(node, [(*zxid, &**entry)], now, metrics),
+            Output::Append { zxid, entry } => {
+                self.appended(node, [(*zxid, &**entry)], now, metrics)
+            }
             Output::Send {
                 packet: Packet::Ack(zxid),
                 ..

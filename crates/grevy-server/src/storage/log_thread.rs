@@ -128,7 +128,11 @@ pub fn run(shared: &Arc<Shared>, mut files: Files, helpers: &mut Helpers) -> boo
     let mut unsynced_since: Option<Instant> = None;
     let mut are_many = false;
     let mut lookout = Lookout::default();
-    let (mut vigil, mut was_one) = (Vigil::default(), false);
+    let mut was_one = false;
+    let mut vigil = match shared.is_alone() {
+        true => Vigil::default(),
+        false => Vigil::in_ensemble(),
+    };
     loop {
         batch.clear();
         if was_one {

@@ -6,25 +6,55 @@
 
 use std::time::{Duration, Instant};
 
-/// Longest time to stay awake.
+/// Longest time to stay awake for a client's next write.
 const LONGEST: Duration = Duration::from_micros(150);
+/// Longest time to stay awake in an ensemble. The next write comes only after other servers have synced the last one.
+const LONGEST_IN_ENSEMBLE: Duration = Duration::from_micros(350);
 /// Most waits between two attempts.
 const MOST_SKIPPED: u32 = 1024;
 
 /// The experience with staying awake.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Vigil {
+    longest: Duration,
     /// Waits to leave out after the next attempt, if that is in vain.
     penalty: u32,
     /// Waits to leave out now.
     skipped: u32,
 }
 
+impl Default for Vigil {
+    fn default() -> Self {
+        Self {
+            longest: LONGEST,
+            penalty: 0,
+            skipped: 0,
+        }
+    }
+}
+
 impl Vigil {
+    /// Creates the vigil for the log of an ensemble's member.
+    pub fn in_ensemble() -> Self {
+        Self {
+            longest: LONGEST_IN_ENSEMBLE,
+            ..Self::default()
+        }
+    }
+
+    /// Creates a vigil that begins as if many attempts had been in vain.
+    pub fn doubtful() -> Self {
+        Self {
+            penalty: MOST_SKIPPED,
+            skipped: MOST_SKIPPED,
+            ..Self::default()
+        }
+    }
+
     /// Returns once `has_come`, or when the thread should rather sleep. Other threads have the processor meanwhile.
     pub fn keep(&mut self, has_come: impl Fn() -> bool) {
         if !has_come() && self.is_due() {
-            self.note(comes_soon(has_come));
+            self.note(comes_within(self.longest, has_come));
         }
     }
 
@@ -48,8 +78,8 @@ impl Vigil {
 
 /// Whether something comes in time. A busy thread that keeps the processor for longer counts as a failure, because a
 /// sleeping thread would have been woken earlier.
-fn comes_soon(has_come: impl Fn() -> bool) -> bool {
-    let end = Instant::now() + LONGEST;
+fn comes_within(time: Duration, has_come: impl Fn() -> bool) -> bool {
+    let end = Instant::now() + time;
     while Instant::now() < end {
         if has_come() {
             return true;
@@ -81,6 +111,13 @@ mod tests {
         assert!(attempts(&mut vigil, |_| false) < 120);
         assert!(attempts(&mut vigil, |number| number % 2 == 0) < 250);
         assert!(attempts(&mut vigil, |number| number % 50 != 0) > 95_000);
+    }
+
+    #[test]
+    fn a_doubtful_vigil_begins_late_and_goes_on_if_that_pays() {
+        let mut vigil = Vigil::doubtful();
+        assert!((0..MOST_SKIPPED).all(|_| !vigil.is_due()));
+        assert_eq!(attempts(&mut vigil, |_| true), 100_000);
     }
 
     #[test]
