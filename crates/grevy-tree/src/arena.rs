@@ -195,7 +195,7 @@ impl Arena {
     }
 
     /// The id of the next znode.
-    pub(crate) fn next_id(&self) -> u32 {
+    fn next_id(&self) -> u32 {
         match self.vacant {
             NO_PARENT => self.end(),
             id => id,

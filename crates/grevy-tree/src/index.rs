@@ -11,7 +11,7 @@ use foldhash::quality::FixedState;
 use table::Table;
 
 /// The number of tables.
-const TABLES: usize = 256;
+pub(crate) const TABLES: usize = 256;
 /// The number of groups of tables. All tables fill equally fast, but the groups become full at different times.
 const GROUPS: usize = 16;
 
@@ -30,6 +30,11 @@ impl PathHasher {
         let hash = hasher.finish();
         (hash ^ (hash >> 32)) as u32
     }
+}
+
+/// Returns the number of the table for a hash.
+pub(crate) fn table_of(hash: u32) -> usize {
+    hash as usize % TABLES
 }
 
 /// Ids by hash. The lowest bits of a hash choose the table, and the highest ones the place in the table.
@@ -89,11 +94,11 @@ impl Index {
     }
 
     fn table(&self, hash: u32) -> &Table {
-        &self.0[hash as usize % TABLES]
+        &self.0[table_of(hash)]
     }
 
     fn table_mut(&mut self, hash: u32) -> &mut Table {
-        &mut self.0[hash as usize % TABLES]
+        &mut self.0[table_of(hash)]
     }
 }
 

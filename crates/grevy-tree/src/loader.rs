@@ -12,6 +12,7 @@ mod batch;
 mod builder;
 mod decoder;
 mod tally;
+mod unindexed;
 
 pub use batch::Batch;
 pub use builder::Builder;

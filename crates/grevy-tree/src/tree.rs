@@ -513,8 +513,8 @@ pub(crate) fn split_path(path: &str) -> Option<(&str, &str)> {
 
 /// Whether a znode's path says more about it than where it is: it may be a quota's, or have several
 /// encodings.
-pub(crate) fn has_meaning(path: &str) -> bool {
-    !path.is_ascii() || path.starts_with(QUOTA)
+pub(crate) fn has_meaning(path: &[u8]) -> bool {
+    !path.is_ascii() || path.starts_with(QUOTA.as_bytes())
 }
 
 /// The size of a path and data as [`Tree::approximate_data_size`] counts them.

@@ -2,21 +2,24 @@
 
 use super::LoadError;
 use super::batch::{Batch, Parent, Record};
+use super::unindexed::Unindexed;
 use crate::acl_table;
 use crate::arena::{Content, NO_PARENT};
 use crate::digest::META;
 use crate::tree::{Tree, TreeConfig, size};
+use crate::znode::Znode;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use grevy_proto::Zxid;
 
-/// Number of znodes by which the index entries are asked for ahead.
+/// Number of znodes by which the index entries of parents are asked for ahead.
 const AHEAD: usize = 16;
 
 /// Builds a tree from batches, in the order in which they were decoded.
 pub struct Builder {
     tree: Tree,
+    unindexed: Unindexed,
     /// The tree's list numbers, by the numbers in the file.
     acls: BTreeMap<i64, u32>,
     /// The last of these.
@@ -35,6 +38,7 @@ impl Builder {
         tree.hindsight.forget(zxid);
         Self {
             tree,
+            unindexed: Unindexed::new(),
             acls: BTreeMap::new(),
             acl: (-1, acl_table::OPEN),
             parent: NO_PARENT,
@@ -42,11 +46,20 @@ impl Builder {
         }
     }
 
-    /// Adds the batch's content and empties the batch. After an error, the tree is unusable.
+    /// Adds the batch's content and empties the batch. After an error, the tree is unusable. A znode
+    /// that occurs twice may be reported with a later batch, but before any later error.
     pub fn build(&mut self, batch: &mut Batch) -> Result<(), LoadError> {
+        let is_last = batch.is_last();
         let result = self.add(batch);
         batch.clear();
-        result
+        if result.is_ok() && !is_last && !self.unindexed.has_duplicate() {
+            return Ok(());
+        }
+        let tree = &mut self.tree;
+        match self.unindexed.settle_all(&mut tree.index, &tree.arena) {
+            Some(id) => Err(LoadError::Duplicate(Znode::new(tree, id).path().into())),
+            None => result,
+        }
     }
 
     fn add(&mut self, batch: &mut Batch) -> Result<(), LoadError> {
@@ -76,7 +89,7 @@ impl Builder {
             self.znode(&znode[..znode.len() - META], record)?;
         }
         match batch.end.take() {
-            Some(Ok(())) if self.tree.find("").is_none() => Err(LoadError::NoRoot),
+            Some(Ok(())) if self.tree.arena.len() == 0 => Err(LoadError::NoRoot),
             Some(end) => end,
             None => Ok(()),
         }
@@ -85,6 +98,8 @@ impl Builder {
     /// Returns the tree, once the last batch has been built without an error.
     pub fn finish(mut self) -> Tree {
         self.count();
+        let tree = &mut self.tree;
+        self.unindexed.settle_all(&mut tree.index, &tree.arena);
         // The file's lists were retained for znodes to come; release those that no znode uses.
         for &number in self.acls.values() {
             self.tree.acls.release(number);
@@ -92,9 +107,8 @@ impl Builder {
         self.tree
     }
 
-    /// Asks for the index entries that a znode will need.
+    /// Asks for the index entry of a znode's parent.
     fn prefetch(&self, record: &Record) {
-        self.tree.index.touch(record.hash);
         if let Parent::Other(hash) = record.parent {
             self.tree.index.touch(hash);
         }
@@ -108,11 +122,6 @@ impl Builder {
             self.parent = self.parent(path, hash)?;
         }
         let tree = &mut self.tree;
-        let (id, arena) = (tree.arena.next_id(), &tree.arena);
-        let is_it = |other| arena.is_at(other, path);
-        if !tree.index.insert_new(record.hash, id, is_it) {
-            return Err(LoadError::Duplicate(path_of(path)));
-        }
         let acl = match record.acl {
             -1 => acl_table::OPEN,
             id => {
@@ -128,8 +137,9 @@ impl Builder {
         let name_len = record.name_len as usize;
         let name_and_data = &text[path.len() - name_len..];
         let (is_null, stat) = (record.is_null, &record.stat);
-        tree.arena
-            .load(self.parent, name_and_data, name_len, is_null, acl, stat);
+        let arena = &mut tree.arena;
+        let id = arena.load(self.parent, name_and_data, name_len, is_null, acl, stat);
+        self.unindexed.add(record.hash, id, &mut tree.index, arena);
         self.below.znodes += 1;
         self.below.bytes += data.len() as u64;
         if record.has_meaning {
@@ -143,15 +153,16 @@ impl Builder {
     }
 
     /// Finds the parent of the znode at `path`; `hash` is that of the parent's path.
-    fn parent(&self, path: &[u8], hash: u32) -> Result<u32, LoadError> {
+    fn parent(&mut self, path: &[u8], hash: u32) -> Result<u32, LoadError> {
         let parent = match path.iter().rposition(|byte| *byte == b'/') {
             // The root has the empty path.
-            None if path.is_empty() => return Ok(NO_PARENT),
+            None if path.is_empty() && self.tree.arena.len() == 0 => return Ok(NO_PARENT),
+            None if path.is_empty() => return Err(LoadError::Duplicate(path_of(path))),
             Some(slash) if slash + 1 < path.len() => &path[..slash],
             _ => return Err(LoadError::NoParent(path_of(path))),
         };
-        let arena = &self.tree.arena;
-        let found = self.tree.index.find(hash, |id| arena.is_at(id, parent));
+        let Tree { index, arena, .. } = &mut self.tree;
+        let found = self.unindexed.find(hash, parent, index, arena);
         found.ok_or_else(|| LoadError::NoParent(path_of(path)))
     }
 

@@ -4,8 +4,7 @@ use super::LoadError;
 use super::batch::{Batch, Parent, Record};
 use crate::digest;
 use crate::index::PathHasher;
-use crate::tree::{TreeConfig, has_meaning, split_path};
-use alloc::borrow::Cow;
+use crate::tree::{TreeConfig, has_meaning};
 use alloc::string::String;
 use alloc::vec::Vec;
 use crc32fast::Hasher;
@@ -23,7 +22,7 @@ pub struct BodyDecoder {
     hasher: PathHasher,
     digest: bool,
     /// The path of the last znode's parent, because siblings come one after another.
-    last_parent: Option<String>,
+    last_parent: Option<Vec<u8>>,
     /// The number of znodes so far.
     znodes: u64,
     /// The length of the body, if known; `None` after the number of znodes was estimated.
@@ -276,8 +275,11 @@ impl BodyDecoder {
     }
 
     fn znode(&mut self, reader: &mut Reader<'_>, batch: &mut Batch) -> Result<(), DecodeError> {
-        let path = Cow::decode(reader)?;
-        if path == "/" {
+        let path = reader.buffer()?.ok_or(DecodeError::Null)?;
+        // Replaces malformed UTF-8, like the Java decoder. Looking for ASCII takes a fraction of that time.
+        let text = (!path.is_ascii()).then(|| String::from_utf8_lossy(path));
+        let path = text.as_deref().map_or(path, str::as_bytes);
+        if path == b"/" {
             batch.end = Some(Ok(()));
             self.part = Part::End;
             return Ok(());
@@ -297,23 +299,23 @@ impl BodyDecoder {
                 left: longest,
             });
         }
-        let (parent, name) = match split_path(&path) {
-            Some((parent, name)) if !name.is_empty() => (self.parent(parent), name),
-            _ => (Parent::Other(0), ""),
+        let (parent, name_len) = match path.iter().rev().position(|byte| *byte == b'/') {
+            Some(name_len @ 1..) => (self.parent(&path[..path.len() - name_len - 1]), name_len),
+            _ => (Parent::Other(0), 0),
         };
         let bytes = data.unwrap_or_default();
         self.znodes += 1;
-        batch.text.extend_from_slice(path.as_bytes());
+        batch.text.extend_from_slice(path);
         batch.text.extend_from_slice(bytes);
         digest::append_metadata(&mut batch.text, meta);
         batch.znodes.push(Record {
             path_len: path.len() as u32,
-            name_len: name.len() as u32,
+            name_len: name_len as u32,
             data_len: bytes.len() as u32,
             is_null: data.is_none(),
-            has_meaning: has_meaning(&path),
+            has_meaning: has_meaning(path),
             parent,
-            hash: self.hasher.hash(path.as_bytes()),
+            hash: self.hasher.hash(path),
             digest: 0,
             acl,
             stat,
@@ -322,13 +324,13 @@ impl BodyDecoder {
     }
 
     /// Compares the parent's path with that of the znode before.
-    fn parent(&mut self, path: &str) -> Parent {
+    fn parent(&mut self, path: &[u8]) -> Parent {
         if self.last_parent.as_deref() == Some(path) {
             return Parent::Same;
         }
         let last = self.last_parent.get_or_insert_default();
         last.clear();
-        last.push_str(path);
-        Parent::Other(self.hasher.hash(path.as_bytes()))
+        last.extend_from_slice(path);
+        Parent::Other(self.hasher.hash(path))
     }
 }
