@@ -2,7 +2,7 @@
 
 use crate::blobs::{Blob, Blobs};
 use crate::children::Children;
-use crate::prefetch::prefetch;
+use crate::prefetch::{prefetch, prefetch_room};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use grevy_proto::{StatPersisted, Zxid};
@@ -344,7 +344,10 @@ impl Arena {
             return id;
         }
         match self.chunks.last_mut() {
-            Some(last) if last.len() < CHUNK => last.push(node),
+            Some(last) if last.len() < CHUNK => {
+                last.push(node);
+                prefetch_room(last);
+            }
             _ => {
                 let mut chunk = Vec::with_capacity(CHUNK);
                 chunk.push(node);

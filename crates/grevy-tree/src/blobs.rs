@@ -4,6 +4,7 @@
 //! a fat pointer and a call of the allocator per znode. Slots of a few sizes avoid that: 256 of
 //! them share an allocation. Strings longer than the largest slot get their own allocation.
 
+use crate::prefetch::prefetch_room;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
@@ -141,6 +142,7 @@ impl Class {
                 chunk.bytes.extend_from_slice(head);
                 chunk.bytes.extend_from_slice(tail);
                 chunk.bytes.resize(end, 0);
+                prefetch_room(&mut chunk.bytes);
                 chunk.used
             }
             slot => {

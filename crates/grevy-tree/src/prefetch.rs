@@ -1,5 +1,9 @@
 //! Asks the processor to load memory into its cache, without waiting for the result.
 
+use alloc::vec::Vec;
+
+/// The distance at which free memory is asked for, in bytes.
+const ROOM_AHEAD: usize = 1024;
 /// The number of bytes that a processor loads from memory at once.
 const CACHE_LINE: usize = 64;
 /// Most bytes of a value to ask for. The processor finds out by itself that more will follow.
@@ -14,6 +18,16 @@ pub fn prefetch<T: ?Sized>(value: &T) {
     let lines = (before + size_of_val(value).min(MOST)).div_ceil(CACHE_LINE);
     for number in 0..lines {
         line(start.wrapping_add(number * CACHE_LINE));
+    }
+}
+
+/// Asks for the free memory of a list that will be written soon, if the list keeps growing.
+#[inline]
+pub(crate) fn prefetch_room<T>(list: &mut Vec<T>) {
+    let each = size_of::<T>();
+    let room = list.spare_capacity_mut();
+    if let Some(soon) = room.get(ROOM_AHEAD / each..(ROOM_AHEAD + 2 * CACHE_LINE) / each) {
+        prefetch(soon);
     }
 }
 

@@ -6,6 +6,7 @@ use super::unindexed::Unindexed;
 use crate::acl_table;
 use crate::arena::{Content, NO_PARENT};
 use crate::digest::META;
+use crate::prefetch::prefetch;
 use crate::tree::{Tree, TreeConfig, size};
 use crate::znode::Znode;
 use alloc::boxed::Box;
@@ -15,6 +16,8 @@ use grevy_proto::Zxid;
 
 /// Number of znodes by which the index entries of parents are asked for ahead.
 const AHEAD: usize = 16;
+/// Number of bytes by which a batch's text is asked for ahead.
+const TEXT_AHEAD: usize = 4096;
 
 /// Builds a tree from batches, in the order in which they were decoded.
 pub struct Builder {
@@ -76,14 +79,8 @@ impl Builder {
             self.tree.index.reserve(znodes);
         }
         let mut text = &*batch.text;
-        let mut ahead = batch.znodes.iter();
-        for record in ahead.by_ref().take(AHEAD) {
-            self.prefetch(record);
-        }
-        for record in &batch.znodes {
-            if let Some(later) = ahead.next() {
-                self.prefetch(later);
-            }
+        for (place, record) in batch.znodes.iter().enumerate() {
+            self.prefetch(&batch.znodes[place..], text);
             let znode;
             (znode, text) = text.split_at(record.text_len());
             self.znode(&znode[..znode.len() - META], record)?;
@@ -107,11 +104,13 @@ impl Builder {
         self.tree
     }
 
-    /// Asks for the index entry of a znode's parent.
-    fn prefetch(&self, record: &Record) {
-        if let Parent::Other(hash) = record.parent {
+    /// Asks for the memory that later znodes will need. Another processor may have written their records and text.
+    fn prefetch(&self, records: &[Record], text: &[u8]) {
+        if let Some(Parent::Other(hash)) = records.get(AHEAD).map(|record| record.parent) {
             self.tree.index.touch(hash);
         }
+        records.get(2 * AHEAD).into_iter().for_each(prefetch);
+        text.get(TEXT_AHEAD..).into_iter().for_each(prefetch);
     }
 
     /// Adds a znode. `text` is its path with its data behind it.

@@ -4,6 +4,7 @@ use super::LoadError;
 use super::batch::{Batch, Parent, Record};
 use crate::digest;
 use crate::index::PathHasher;
+use crate::prefetch::prefetch_room;
 use crate::tree::{TreeConfig, has_meaning};
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -308,6 +309,8 @@ impl BodyDecoder {
         batch.text.extend_from_slice(path);
         batch.text.extend_from_slice(bytes);
         digest::append_metadata(&mut batch.text, meta);
+        prefetch_room(&mut batch.text);
+        prefetch_room(&mut batch.znodes);
         batch.znodes.push(Record {
             path_len: path.len() as u32,
             name_len: name_len as u32,

@@ -109,6 +109,9 @@ fn assemble(lists: &[(i64, &[Acl])], znodes: &[(&str, i64)]) -> Vec<u8> {
 fn damaged_bodies_are_refused_with_the_reason() {
     let path = |text: &str| Box::from(text);
     let long = "/x".repeat(600);
+    let many: Vec<String> = (0..2000).map(|n| format!("/n{n}")).collect();
+    let twice = many.iter().chain(many.iter().rev()).map(String::as_str);
+    let twice: Vec<_> = [""].into_iter().chain(twice).map(|it| (it, -1)).collect();
     for (bytes, expected) in [
         (assemble(&[], &[("", -1), ("/zookeeper", -1)]), Ok(())),
         (
@@ -139,6 +142,14 @@ fn damaged_bodies_are_refused_with_the_reason() {
         (
             assemble(&[], &[("", -1), ("/a", -1), ("/a", -1)]),
             Err(LoadError::Duplicate(path("/a"))),
+        ),
+        (
+            assemble(&[], &[("", -1), ("/a", -1), ("/a", -1), ("/b/c", -1)]),
+            Err(LoadError::Duplicate(path("/a"))),
+        ),
+        (
+            assemble(&[], &twice),
+            Err(LoadError::Duplicate(path("/n1999"))),
         ),
         (
             assemble(&[], &[("", -1), (&long, -1)]),
