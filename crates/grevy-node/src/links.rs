@@ -4,10 +4,11 @@
 use crate::clients::Clients;
 use crate::forwarding::SyncOf;
 use crate::node::Node;
-use crate::request::{Asker, Request};
+use crate::request::{Asker, Request, named_path};
 use crate::session_clock::Owner;
 use crate::time::Now;
 use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
 use grevy_proto::election::Notification;
 use grevy_proto::quorum::{Forwarded, Packet};
 use grevy_proto::{OpCode, ServerId};
@@ -75,6 +76,28 @@ impl Node {
     pub fn link_lost(&mut self, now: Now, link: LinkId) {
         self.peer.link_lost(now.time, link);
         self.follow_up(now);
+    }
+
+    /// Handles packets from another server in order, as [`Node::link_packet`] does. Prefetches the znodes
+    /// that forwarded requests name.
+    pub fn link_packets(
+        &mut self,
+        now: Now,
+        tree: &Tree,
+        clients: &impl Clients,
+        link: LinkId,
+        packets: Vec<Packet>,
+    ) {
+        if packets.len() > 1 && self.peer.leads() {
+            let paths = packets.iter().filter_map(|packet| match packet {
+                Packet::Request(it) => named_path(OpCode::from_wire(it.op)?, &it.record),
+                _ => None,
+            });
+            self.pending.warm(tree, paths);
+        }
+        for packet in packets {
+            self.link_packet(now, tree, clients, link, packet);
+        }
     }
 
     /// Handles a packet from another server.

@@ -5,10 +5,13 @@
 //! depends on its type. [`Packet`] has a variant for each type, so that no other code needs to know
 //! the fields.
 
+mod parser;
+
+pub use parser::Parser;
+
 use crate::acl::Id;
 use crate::ids::{Epoch, ServerId, SessionId, Xid, Zxid};
-use crate::jute::{DecodeError, Encode, Reader};
-use crate::restore;
+use crate::jute::{DecodeError, Encode};
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -25,10 +28,6 @@ const TAKES_RESTORES: i32 = 1;
 const DECIDES_DIALECT: i32 = 1;
 /// The text that follows a snapshot on the wire.
 pub const SNAPSHOT_SIGNATURE: &str = "BenWasHere";
-/// Length of the longest restore.
-const LONGEST: i32 = restore::MAX_RESTORE as i32;
-/// Largest number of identities in one forwarded request.
-const MAX_IDS: usize = 4096;
 
 /// A packet between a leader and a learner.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -256,22 +255,7 @@ impl Packet {
     /// Parses the packet at the start of `bytes`, and returns it with its length. `None`: the
     /// packet is not complete yet. No field may be longer than `limit` bytes.
     pub fn parse(bytes: &[u8], limit: usize) -> Result<Option<(Self, usize)>, PacketError> {
-        let mut reader = Reader::new(bytes);
-        let Ok(kind) = reader.int() else {
-            return Ok(None);
-        };
-        let fields = match Fields::read(&mut reader, kind, limit) {
-            Ok(fields) => fields,
-            Err(PacketError::Field {
-                error: DecodeError::Truncated { .. },
-                ..
-            }) => return Ok(None),
-            Err(error) => return Err(error),
-        };
-        let packet = fields
-            .interpret(kind)
-            .map_err(|error| PacketError::Field { kind, error })?;
-        Ok(Some((packet, bytes.len() - reader.rest().len())))
+        Parser::default().parse(bytes, limit)
     }
 
     /// The packet's name for log lines.
@@ -299,160 +283,6 @@ impl Packet {
             Self::Unknown(_) => "a packet of unknown type",
         }
     }
-}
-
-/// The fields of a packet after its type, not yet interpreted.
-struct Fields<'a> {
-    zxid: Zxid,
-    data: Option<&'a [u8]>,
-    ids: Vec<Id>,
-}
-
-impl<'a> Fields<'a> {
-    fn read(reader: &mut Reader<'a>, kind: i32, limit: usize) -> Result<Self, PacketError> {
-        let field = |error| PacketError::Field { kind, error };
-        let zxid = Zxid(reader.long().map_err(field)?);
-        let data = bounded(reader, kind, limit)?;
-        let count = reader.vector_len().map_err(field)?.unwrap_or(0);
-        if count > MAX_IDS {
-            return Err(PacketError::TooManyIds { kind, count });
-        }
-        let mut ids = Vec::new();
-        for _ in 0..count {
-            let mut text = || {
-                let text = bounded(reader, kind, limit)?.unwrap_or_default();
-                Ok(alloc::string::String::from_utf8_lossy(text).into_owned())
-            };
-            ids.push(Id::new(text()?, text()?));
-        }
-        Ok(Self { zxid, data, ids })
-    }
-
-    fn interpret(self, kind: i32) -> Result<Packet, DecodeError> {
-        let Self { zxid, data, ids } = self;
-        let bytes = data.unwrap_or_default();
-        let mut reader = Reader::new(bytes);
-        Ok(match kind {
-            kind::REQUEST => Packet::Request(Box::new(Forwarded {
-                session: SessionId(reader.long()?),
-                cxid: Xid(reader.int()?),
-                op: reader.int()?,
-                record: reader.rest().into(),
-                ids: ids.into(),
-            })),
-            kind::PROPOSAL => Packet::Proposal {
-                zxid,
-                entry: bytes.into(),
-            },
-            kind::ACK => Packet::Ack(zxid),
-            kind::COMMIT => Packet::Commit(zxid),
-            kind::PING => Packet::Ping {
-                zxid,
-                heard: data.map(heard).transpose()?,
-            },
-            // The answer has 8 bytes and a boolean; the question has 8 bytes and a number.
-            kind::REVALIDATE if bytes.len() < 12 => Packet::Revalidated {
-                session: SessionId(reader.long()?),
-                valid: reader.bool()?,
-            },
-            kind::REVALIDATE => Packet::Revalidate {
-                session: SessionId(reader.long()?),
-                timeout: reader.int()?,
-            },
-            kind::SYNC => Packet::Sync,
-            kind::INFORM => Packet::Inform {
-                zxid,
-                entry: bytes.into(),
-            },
-            kind::COMMIT_AND_ACTIVATE => Packet::CommitAndActivate {
-                zxid,
-                leader: ServerId(reader.long()?),
-            },
-            kind::INFORM_AND_ACTIVATE => Packet::InformAndActivate {
-                zxid,
-                leader: ServerId(reader.long()?),
-                entry: reader.rest().into(),
-            },
-            kind::NEW_LEADER => Packet::NewLeader {
-                zxid,
-                config: alloc::string::String::from_utf8_lossy(bytes).into(),
-            },
-            kind::FOLLOWER_INFO | kind::OBSERVER_INFO => {
-                // Older servers omit the last fields.
-                let server = reader.long().ok().map(ServerId);
-                let version = reader.int().unwrap_or(0);
-                let config_version = reader.long().unwrap_or(0);
-                let restores = reader.int() == Ok(TAKES_RESTORES);
-                Packet::LearnerInfo(LearnerInfo {
-                    observer: kind == kind::OBSERVER_INFO,
-                    // Java servers that were never in an ensemble send -1.
-                    accepted_epoch: match zxid.0 {
-                        ..0 => Epoch(0),
-                        _ => zxid.epoch(),
-                    },
-                    server,
-                    config_version,
-                    acknowledges: version == ACKNOWLEDGING_VERSION,
-                    restores,
-                    least_epoch: match reader.int() {
-                        Ok(epoch @ 1..) if restores => Epoch(epoch.cast_unsigned()),
-                        _ => Epoch(0),
-                    },
-                })
-            }
-            kind::UP_TO_DATE => Packet::UpToDate,
-            kind::DIFF => Packet::Diff(zxid),
-            kind::TRUNC => Packet::Trunc(zxid),
-            kind::SNAP => Packet::Snap(zxid),
-            kind::LEADER_INFO => {
-                // The version of the protocol has only one value.
-                let _ = reader.int();
-                Packet::LeaderInfo {
-                    epoch: zxid.epoch(),
-                    history: reader.long().map_or(0, i64::cast_unsigned),
-                    dialect: reader.int() == Ok(DECIDES_DIALECT),
-                    confirms: reader.bool().unwrap_or(false),
-                }
-            }
-            kind::ACK_EPOCH => Packet::AckEpoch {
-                last_zxid: zxid,
-                current_epoch: match reader.int()? {
-                    -1 => None,
-                    epoch => Some(Epoch(epoch.cast_unsigned())),
-                },
-            },
-            other => Packet::Unknown(other),
-        })
-    }
-}
-
-fn bounded<'a>(
-    reader: &mut Reader<'a>,
-    kind: i32,
-    limit: usize,
-) -> Result<Option<&'a [u8]>, PacketError> {
-    let field = |error| PacketError::Field { kind, error };
-    let mut ahead = *reader;
-    let len = ahead.int().map_err(field)?;
-    let is_long = usize::try_from(len).is_ok_and(|bytes| bytes > limit);
-    // Only a transaction can be a restore, and its header must be there to tell.
-    let limit = match is_long && matches!(kind, kind::PROPOSAL | kind::INFORM) && len <= LONGEST {
-        true => restore::longest(ahead.take(restore::HEADER).map_err(field)?, limit),
-        false => limit,
-    };
-    match usize::try_from(len) {
-        Ok(bytes) if bytes > limit => Err(PacketError::TooLong { kind, len, limit }),
-        _ => reader.buffer().map_err(field),
-    }
-}
-
-fn heard(bytes: &[u8]) -> Result<Vec<(SessionId, i32)>, DecodeError> {
-    let mut reader = Reader::new(bytes);
-    let mut sessions = Vec::with_capacity(bytes.len() / 12);
-    while !reader.is_empty() {
-        sessions.push((SessionId(reader.long()?), reader.int()?));
-    }
-    Ok(sessions)
 }
 
 impl Encode for Packet {

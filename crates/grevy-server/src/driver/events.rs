@@ -52,9 +52,7 @@ impl Events for Driver {
                 None => {}
             }
             let (tree, _long) = self.tree.read_long();
-            for packet in packets {
-                node.link_packet(now, &tree, clients, link, packet);
-            }
+            node.link_packets(now, &tree, clients, link, packets);
         });
     }
 

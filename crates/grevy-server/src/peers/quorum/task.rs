@@ -8,7 +8,7 @@ use crate::peers::{Events, LearnerPort};
 use crate::wire::Reader;
 use bytes::Buf as _;
 use grevy_proto::Zxid;
-use grevy_proto::quorum::{Packet, PacketError};
+use grevy_proto::quorum::{Packet, PacketError, Parser};
 use std::io;
 use std::sync::Arc;
 use tracing::{info, warn};
@@ -127,8 +127,9 @@ impl Task {
             error: None,
         };
         let mut bytes = self.received.as_slice();
+        let mut parser = Parser::default();
         while batch.snapshot.is_none() {
-            match Packet::parse(bytes, self.snapshots.field_limit) {
+            match parser.parse(bytes, self.snapshots.field_limit) {
                 Ok(Some((packet, used))) => {
                     if let Packet::Snap(zxid) = packet {
                         batch.snapshot = Some(zxid);
