@@ -372,6 +372,7 @@ impl Node {
         let tree = access.tree();
         tree.finish(header);
         self.applied = header.zxid;
+        self.applied_for_own_client = committed.origin.is_some();
         self.tally.apply(header.time, self.peer.leads());
         self.tally.count_ttl(txn, with_ttl, tree.ttl_znodes_count());
         if tree.config().digest {

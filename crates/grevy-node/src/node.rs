@@ -126,6 +126,8 @@ pub struct Node {
     pub(crate) queued: Zxid,
     /// The newest transaction that was applied.
     pub(crate) applied: Zxid,
+    /// Whether a client of this server has asked for that transaction.
+    pub(crate) applied_for_own_client: bool,
     pub(crate) clock: SessionClock,
     pub(crate) local: LocalSessions,
     pub(crate) read_only: ReadOnly,
@@ -252,6 +254,7 @@ impl Node {
             queue: VecDeque::new(),
             queued: tree.last_zxid(),
             applied: tree.last_zxid(),
+            applied_for_own_client: false,
             clock: SessionClock::new(config.tick),
             local: LocalSessions::new(config.tick),
             read_only: ReadOnly::new(config.tick, now.time),
@@ -371,6 +374,11 @@ impl Node {
     /// The last transaction that is applied.
     pub fn applied(&self) -> Zxid {
         self.applied
+    }
+
+    /// Whether a client of this server has asked for the last transaction that is applied.
+    pub fn applied_for_own_client(&self) -> bool {
+        self.applied_for_own_client
     }
 
     /// Returns the next task for the shell.

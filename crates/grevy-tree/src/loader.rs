@@ -86,12 +86,14 @@ impl Loader {
 
     /// Returns the tree. After the log has been replayed on the tree, call
     /// [`Tree::finish_recovery`].
-    pub fn finish(self) -> Result<Tree, LoadError> {
+    pub fn finish(mut self) -> Result<Tree, LoadError> {
         match self.failure {
             Some(error) => Err(error),
-            None if !self.decoder.is_done() => Err(LoadError::Incomplete {
-                offset: self.decoder.offset(),
-            }),
+            None if !self.decoder.is_done() => {
+                self.builder.complete_index()?;
+                let offset = self.decoder.offset();
+                Err(LoadError::Incomplete { offset })
+            }
             None => Ok(self.builder.finish()),
         }
     }

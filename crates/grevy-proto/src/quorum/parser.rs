@@ -227,7 +227,7 @@ mod tests {
     use crate::jute::Encode;
 
     #[test]
-    fn each_request_has_its_own_identities() {
+    fn requests_share_only_equal_identities() {
         let (one, other) = (Id::new("digest", "a:x"), Id::new("digest", "b:x"));
         let lists = [
             &[one.clone()][..],
@@ -247,6 +247,11 @@ mod tests {
         });
         let encoded = packets.each_ref().map(Encode::to_bytes);
         let mut parser = Parser::default();
+        let [first, second] = [0, 1].map(|at| match parser.parse(&encoded[at], 100) {
+            Ok(Some((Packet::Request(request), _))) => request.ids,
+            other => panic!("{other:?}"),
+        });
+        assert!(Arc::ptr_eq(&first, &second));
         for (packet, bytes) in packets.into_iter().zip(&encoded) {
             assert_eq!(parser.parse(bytes, 100), Ok(Some((packet, bytes.len()))));
         }

@@ -232,11 +232,6 @@ impl<'a> ClientAccess<'a> {
         self.at(id, |client| client.peer())
     }
 
-    /// Whether replies wait for [`ClientAccess::deliver`].
-    pub fn has_replies(&self) -> bool {
-        !self.replied.borrow().is_empty()
-    }
-
     /// Sends the output so far or hands it over: replies before events.
     pub fn deliver(&self) {
         self.release();

@@ -111,7 +111,7 @@ impl Call<'_> {
         self.traffic.is_one_commit()
             && self.after.links.is_empty()
             && self.node.outstanding() == 0
-            && self.clients.has_replies()
+            && self.node.applied_for_own_client()
     }
 
     /// Carries out the tasks that were collected.

@@ -1,8 +1,10 @@
 //! Lets a leader's last COMMIT share its packet with the next proposal, as long as that pays.
 //!
 //! A client that waits for each answer sends its next write some microseconds later. A COMMIT of its own would wake
-//! each follower just before the proposal does. So the thread that has answered looks for the next write for a moment.
-//! No request waits for such a COMMIT, and any other packet takes it along at once.
+//! each follower just before the proposal does. The thread that has answered therefore looks for the next write for a
+//! moment. No request under way waits for such a COMMIT, and any other packet takes it along at once.
+//!
+//! The price: followers apply the last write of a series later by that moment, and the thread reads no link meanwhile.
 
 use crate::storage::log_queue::Vigil;
 use parking_lot::Mutex;

@@ -128,15 +128,17 @@ pub fn run(shared: &Arc<Shared>, mut files: Files, helpers: &mut Helpers) -> boo
     let mut unsynced_since: Option<Instant> = None;
     let mut are_many = false;
     let mut lookout = Lookout::default();
-    let mut was_one = false;
-    let mut vigil = match shared.is_alone() {
-        true => Vigil::default(),
-        false => Vigil::in_ensemble(),
-    };
+    let (mut vigil, mut was_one) = (Vigil::default(), false);
+    let mut began = Instant::now();
     loop {
         batch.clear();
         if was_one {
-            vigil.keep(|| shared.log.has_items());
+            // In an ensemble, the next write comes only after other servers have synced the last one.
+            let others = match shared.is_alone() {
+                true => Duration::ZERO,
+                false => began.elapsed(),
+            };
+            vigil.keep_behind(others, || shared.log.has_items());
         }
         let patience = unsynced_since.map_or(deleted::INTERVAL, |_| IDLE);
         let is_idle = !shared.log.take(&mut batch, patience, are_many);
@@ -154,6 +156,7 @@ pub fn run(shared: &Arc<Shared>, mut files: Files, helpers: &mut Helpers) -> boo
         if is_idle {
             continue;
         }
+        began = Instant::now();
         match write(shared, files, helpers, batch.drain(..)) {
             Ok((kept, Next::GoOn)) => {
                 files = kept;

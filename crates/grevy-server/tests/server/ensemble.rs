@@ -159,6 +159,21 @@ fn a_write_anywhere_is_read_everywhere() {
     }
 }
 
+/// Writes often enough that the leader tries to send a COMMIT with the next proposal. No ping comes to take it along.
+#[test]
+fn each_commit_reaches_the_followers_although_no_write_follows() {
+    let ensemble = Ensemble::new("last-commit", "tickTime=600000\nforceSync=no\n");
+    let (leader, other) = ensemble.roles();
+    let (mut writer, mut watcher) = (ensemble.client(leader), ensemble.client(other));
+    writer.create("/counter", b"", 0);
+    watcher.sync();
+    for _ in 0..1500 {
+        watcher.watch(OpCode::GetData, "/counter");
+        assert_eq!(writer.set("/counter", b"x"), ErrorCode::Ok);
+        assert_eq!(watcher.event(), "/counter");
+    }
+}
+
 #[test]
 fn clients_outlive_the_leader() {
     let mut ensemble = Ensemble::new("outlive", "");

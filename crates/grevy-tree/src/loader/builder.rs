@@ -58,10 +58,15 @@ impl Builder {
         if result.is_ok() && !is_last && !self.unindexed.has_duplicate() {
             return Ok(());
         }
+        self.complete_index().and(result)
+    }
+
+    /// Adds all znodes so far to the index. Fails with the first one that occurs twice.
+    pub(super) fn complete_index(&mut self) -> Result<(), LoadError> {
         let tree = &mut self.tree;
         match self.unindexed.settle_all(&mut tree.index, &tree.arena) {
             Some(id) => Err(LoadError::Duplicate(Znode::new(tree, id).path().into())),
-            None => result,
+            None => Ok(()),
         }
     }
 
@@ -95,8 +100,8 @@ impl Builder {
     /// Returns the tree, once the last batch has been built without an error.
     pub fn finish(mut self) -> Tree {
         self.count();
-        let tree = &mut self.tree;
-        self.unindexed.settle_all(&mut tree.index, &tree.arena);
+        // The last batch has reported any error.
+        let _ = self.complete_index();
         // The file's lists were retained for znodes to come; release those that no znode uses.
         for &number in self.acls.values() {
             self.tree.acls.release(number);

@@ -1,7 +1,7 @@
 //! Znodes that are loaded, but not in the index yet.
 //!
 //! The index of a large tree has more pages than the processor can remember. Adding each znode at once made the
-//! processor look up a page each time, which took a sixth of a restart. So each table gets many znodes together.
+//! processor look up a page each time, which took a sixth of a restart. Here each table gets many znodes together.
 
 use crate::arena::Arena;
 use crate::index::{Index, TABLES, table_of};

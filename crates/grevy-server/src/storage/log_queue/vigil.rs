@@ -1,4 +1,4 @@
-//! Keeps the log's thread awake for a moment, as long as that pays.
+//! Keeps a thread awake for a moment, such as the log's, as long as that pays.
 //!
 //! A client that waits for each answer sends its next write some microseconds later. Waking the thread for that write
 //! takes about as long, and as much processor time. So the thread first looks for the write without sleeping. If that
@@ -8,53 +8,41 @@ use std::time::{Duration, Instant};
 
 /// Longest time to stay awake for a client's next write.
 const LONGEST: Duration = Duration::from_micros(150);
-/// Longest time to stay awake in an ensemble. The next write comes only after other servers have synced the last one.
-const LONGEST_IN_ENSEMBLE: Duration = Duration::from_micros(350);
+/// Longest time to stay awake beyond that, for other servers.
+const MOST_FOR_OTHERS: Duration = Duration::from_micros(450);
 /// Most waits between two attempts.
 const MOST_SKIPPED: u32 = 1024;
 
 /// The experience with staying awake.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Vigil {
-    longest: Duration,
     /// Waits to leave out after the next attempt, if that is in vain.
     penalty: u32,
     /// Waits to leave out now.
     skipped: u32,
 }
 
-impl Default for Vigil {
-    fn default() -> Self {
-        Self {
-            longest: LONGEST,
-            penalty: 0,
-            skipped: 0,
-        }
-    }
-}
-
 impl Vigil {
-    /// Creates the vigil for the log of an ensemble's member.
-    pub fn in_ensemble() -> Self {
-        Self {
-            longest: LONGEST_IN_ENSEMBLE,
-            ..Self::default()
-        }
-    }
-
     /// Creates a vigil that begins as if many attempts had been in vain.
     pub fn doubtful() -> Self {
         Self {
             penalty: MOST_SKIPPED,
             skipped: MOST_SKIPPED,
-            ..Self::default()
         }
     }
 
     /// Returns once `has_come`, or when the thread should rather sleep. Other threads have the processor meanwhile.
     pub fn keep(&mut self, has_come: impl Fn() -> bool) {
+        self.keep_behind(Duration::ZERO, has_come);
+    }
+
+    /// Like [`Vigil::keep`], if other servers must first do work that takes them the time `others`.
+    pub fn keep_behind(&mut self, others: Duration, has_come: impl Fn() -> bool) {
         if !has_come() && self.is_due() {
-            self.note(comes_within(self.longest, has_come));
+            self.note(comes_within(
+                LONGEST + others.min(MOST_FOR_OTHERS),
+                has_come,
+            ));
         }
     }
 
