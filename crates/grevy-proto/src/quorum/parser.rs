@@ -228,14 +228,8 @@ mod tests {
 
     #[test]
     fn requests_share_only_equal_identities() {
-        let (one, other) = (Id::new("digest", "a:x"), Id::new("digest", "b:x"));
-        let lists = [
-            &[one.clone()][..],
-            &[one.clone()],
-            &[other.clone()],
-            &[],
-            &[one, other],
-        ];
+        let all = [Id::new("digest", "a:x"), Id::new("digest", "b:x")];
+        let lists = [&all[..1], &all[..1], &all[1..], &[], &all];
         let packets = lists.map(|ids| {
             Packet::Request(Box::new(Forwarded {
                 session: SessionId(1),
