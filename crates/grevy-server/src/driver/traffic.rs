@@ -1,5 +1,5 @@
 //! Collects the tasks that each transaction causes, so that many share the locks of the log, of the links and of the
-//! metrics. Taken one by one, these locks cost a tenth of a write in an ensemble.
+//! metrics. Taken one by one, these locks cost a twentieth of a write in an ensemble.
 
 use grevy_node::PeerOutput as Output;
 use grevy_proto::Zxid;
