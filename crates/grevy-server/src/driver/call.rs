@@ -175,7 +175,7 @@ impl Call<'_> {
         }
     }
 
-    /// Carries out a task of the ensemble protocol.
+    /// Carries out a task of the ensemble protocol. Entries for the log never come here: see [`Traffic`].
     fn carry_out_for_peer(&mut self, output: PeerOutput) {
         let Self {
             driver, node, now, ..

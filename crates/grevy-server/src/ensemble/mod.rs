@@ -58,7 +58,8 @@ impl EnsembleWatch {
     }
 
     /// Notes an output of the node before it is carried out. Returns whether the log has a line
-    /// about it already.
+    /// about it already. The driver notes entries and ACKs in bulk instead, with
+    /// [`EnsembleWatch::appended`] and [`EnsembleWatch::acknowledged`].
     pub fn output(&self, node: &Node, output: &Output, now: Now, metrics: &ServerMetrics) -> bool {
         let peer = node.peer();
         if !peer.is_member() || !is_of_interest(output) {
