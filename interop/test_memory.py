@@ -1,11 +1,14 @@
 """How much memory clients can make a server hold, and whether the system gets it back."""
 
+import subprocess
+
 import pytest
 
 from harness import records
 from harness.jute import int32
 from harness.waiting import wait_until
 from harness.wire import Op, Wire, frame, read_header
+from test_packages import built
 from test_robustness import Crowd, raise_file_limit
 
 MIB = 1 << 20
@@ -17,12 +20,19 @@ SET_ROOT = frame(int32(1) + int32(Op.SET_DATA) + records.set_data("/", b""))
 
 
 @pytest.fixture
-def server(new_server):
+def server(new_server, request, tmp_path):
     server = new_server()
     if server.kind == "java":
         pytest.skip("a JVM keeps its heap")
+    if getattr(request, "param", "") == "packaged":
+        subprocess.run(["tar", "-xzf", built("*linux-amd64.tar.gz"), "-C", tmp_path], check=True)
+        [program] = tmp_path.glob("*/bin/grevy")
+        server.binary = lambda: program
     raise_file_limit(1300)
     return server.start()
+
+
+each_allocator = pytest.mark.parametrize("server", ["built", "packaged"], indirect=True)
 
 
 def memory(server, what: str) -> int:
@@ -31,8 +41,14 @@ def memory(server, what: str) -> int:
         return next(int(line.split()[1]) * 1024 for line in status if line.startswith(f"{what}:"))
 
 
-def await_free_memory(server):
-    wait_until(lambda: memory(server, "VmRSS") < 64 * MIB, "the memory is free again")
+def await_free_memory(server, tree=0):
+    wait_until(lambda: memory(server, "VmRSS") < tree + 64 * MIB, "the memory is free again")
+
+
+def new_pages(server) -> int:
+    """How often the system has handed the server a page of memory."""
+    with open(f"/proc/{server.process.pid}/stat") as stat:
+        return int(stat.read().split()[9])
 
 
 def write_large_values(server, send):
@@ -49,9 +65,21 @@ def write_large_values(server, send):
     crowd.close()
 
 
+@each_allocator
 def test_memory_for_large_values_returns_to_the_system(server):
     write_large_values(server, lambda crowd, request: crowd.send_all(lambda number: request))
     await_free_memory(server)
+
+
+@each_allocator
+def test_large_values_that_follow_each_other_use_the_same_memory(server):
+    write = records.set_data("/", bytes(1_000_000))
+    with Wire(server.port) as wire:
+        wire.connect()
+        before = new_pages(server)
+        for _ in range(100):
+            wire.ok(Op.SET_DATA, write)
+    assert (new_pages(server) - before) * 4096 < 100 * len(write)
 
 
 @pytest.mark.timeout(300)
@@ -59,8 +87,14 @@ def test_large_writes_that_come_in_pieces_from_many_clients_all_succeed(server):
     write_large_values(server, lambda crowd, request: crowd.send_in_turns(request, 100_000))
 
 
+@each_allocator
 @pytest.mark.timeout(300)
-def test_clients_that_do_not_read_their_events_hold_little_memory(server):
+@pytest.mark.parametrize("values", [0, 80], ids=["small tree", "large tree"])
+def test_clients_that_do_not_read_their_events_hold_little_memory(server, values):
+    with Wire(server.port) as wire:
+        wire.connect()
+        for number in range(values):
+            wire.ok(Op.CREATE, records.create(f"/{number}", bytes(1_000_000)))
     crowd = Crowd(server.port)
     for number in range(1000):
         crowd.add(number, frame(records.connect()))
@@ -73,13 +107,17 @@ def test_clients_that_do_not_read_their_events_hold_little_memory(server):
         path = "/" + "long" * 2000
         wire.ok(Op.CREATE, records.create(path))
         # 8 MB for each of the clients, of which sockets take some.
-        for _ in range(1000):
+        for number in range(1000):
             wire.ok(Op.SET_DATA, records.set_data(path, b""))
-    assert memory(server, "VmHWM") < 256 * MIB
+            if number % 10 == 0:
+                # Puts memory that stays in use between the buffers.
+                wire.ok(Op.CREATE, records.create(f"/stays{number}", bytes(30_000)))
+    assert memory(server, "VmHWM") < (values + 256) * MIB
     crowd.close()
-    await_free_memory(server)
+    await_free_memory(server, tree=values * MIB)
 
 
+@each_allocator
 def test_clients_that_do_not_read_their_answers_hold_bounded_memory(server):
     with Wire(server.port) as wire:
         wire.connect()

@@ -15,7 +15,6 @@ pub mod kerberos;
 mod lists;
 pub mod load;
 pub mod lost;
-mod memory;
 pub mod metrics;
 pub mod neighbours;
 pub mod parts;

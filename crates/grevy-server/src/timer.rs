@@ -3,7 +3,6 @@
 use crate::clients::client::Client;
 use crate::clients::shared::Shared;
 use crate::driver::Driver;
-use crate::memory;
 use grevy_node::{Now, Time};
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,7 +59,6 @@ fn next_wake(driver: &Driver) -> Instant {
 /// Ends connections that start no session in time, and those that linger. Sums up log lines about
 /// refused and closed connections.
 pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
-    let mut memory = memory::Return::default();
     loop {
         match shared.backlog.needs_care() {
             true => tokio::time::sleep(BEAT / 10).await,
@@ -76,10 +74,6 @@ pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
         shared.load.tick();
         shared.refusals.sum_up(now);
         shared.farewells.sum_up(now);
-        let (bytes, _) = shared.backlog.used();
-        memory.watch(bytes, shared.backlog.is_short(), now, || {
-            shared.tree.read().memory() as u64
-        });
         if shared.backlog.is_short() {
             for client in shared.clients.all() {
                 if !client.is_paused() {

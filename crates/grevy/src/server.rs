@@ -78,7 +78,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
         return check::run(load(arguments));
     }
     let start = Instant::now();
-    memory::return_when_free();
+    memory::return_when_unused();
     outlive_size_limit();
     start_logging();
     let supervisor = Supervisor::find();
