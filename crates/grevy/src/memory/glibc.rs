@@ -1,26 +1,23 @@
-//! The allocator of glibc, with two additions for servers.
+//! The allocator of glibc, with an addition for servers.
 //!
-//! - Large blocks become [spares](super::spares) for a second or two. glibc would return them at once, or never.
-//! - glibc keeps free blocks that lie between blocks in use: 150 MB after 1,000 clients had not read their events.
-//!   Beyond a few of them, their pages are returned just before they become free. glibc's own way, `malloc_trim`,
-//!   stops all allocations while it looks at every free block: 0.9 s for a million.
+//! glibc returns a free block at once or never. It keeps those that lie between blocks in use: 150 MB after 1,000
+//! clients had not read their events. Its remedy, `malloc_trim`, stops allocations while it looks at every free block:
+//! 0.9 s for a million.
+//!
+//! Here, each block but the small ones becomes a [spare](super::spares) first. If nobody needs it for a second, its
+//! pages are returned, and only then does glibc get it back.
 
 #![expect(
     unsafe_code,
     reason = "nothing safe does this; the comments above and in the parent module say what it saves"
 )]
 
-use super::spares::{LARGE, Spares};
+use super::spares::{SIZES, Spares, rounded};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::ffi::{c_int, c_void};
-use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Blocks of fewer bytes are left to glibc. They have hardly a whole page.
-const SMALL: usize = 16 << 10;
-/// Most bytes of free blocks that keep their pages, apart from spares.
-const RESIDENT: usize = 8 << 20;
 /// Blocks of more bytes change their size without being copied, which could keep others waiting.
 const COPIED: usize = 2 << 20;
 /// The alignment that `malloc` gives to blocks of at least this size, in bytes. Hash tables need 16.
@@ -45,84 +42,48 @@ unsafe extern "C" {
 }
 
 #[global_allocator]
-static ALLOCATOR: Allocator = Allocator::new();
+static ALLOCATOR: Allocator = Allocator;
+static KEEPS_SPARES: AtomicBool = AtomicBool::new(false);
+static SPARES: Mutex<Spares<Block>> = Mutex::new(Spares::new());
 
-/// Turns the additions on if [`return_unused`] `is_called` from now on. Has glibc return large blocks in any case.
+/// Keeps spares from now on, if [`return_unused`] `is_called`. Has glibc return large blocks in any case.
 pub fn begin(is_called: bool) {
-    mallopt(M_MMAP_THRESHOLD, LARGE as c_int);
-    mallopt(M_TRIM_THRESHOLD, 1 << 20);
-    ALLOCATOR.is_on.store(is_called, Relaxed);
+    mallopt(M_MMAP_THRESHOLD, 256 << 10);
+    mallopt(M_TRIM_THRESHOLD, 8 << 20);
+    KEEPS_SPARES.store(is_called, Ordering::Relaxed);
 }
 
 /// Returns the spares that nobody has needed since the last call.
 pub fn return_unused() {
-    ALLOCATOR.return_unused();
+    // Holds the lock for one block at a time, and not while the system works.
+    std::iter::from_fn(|| spares().take_old()).for_each(Block::free_with_pages);
+    spares().age();
 }
 
-struct Allocator {
-    is_on: AtomicBool,
-    spares: Mutex<Spares<Block>>,
-    /// Bytes of free blocks that have kept their pages. An estimate: glibc does not tell which block it hands out.
-    resident: AtomicUsize,
+fn spares() -> MutexGuard<'static, Spares<Block>> {
+    SPARES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Allocator {
-    const fn new() -> Self {
-        Self {
-            is_on: AtomicBool::new(false),
-            spares: Mutex::new(Spares::new()),
-            resident: AtomicUsize::new(0),
-        }
-    }
-
-    fn spares(&self) -> MutexGuard<'_, Spares<Block>> {
-        self.spares.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn return_unused(&self) {
-        // Holds the lock for one block at a time, and not while the system works.
-        std::iter::from_fn(|| self.spares().take_old()).for_each(Block::free_with_pages);
-        self.spares().age();
-    }
-
-    /// Counts a new block of so many bytes.
-    fn count(&self, size: usize) {
-        if (SMALL..LARGE).contains(&size) {
-            let less = |bytes: usize| Some(bytes.saturating_sub(size));
-            let _ = self.resident.fetch_update(Relaxed, Relaxed, less);
-        }
-    }
-
-    #[inline(never)]
-    fn take(&self, size: usize) -> *mut c_void {
-        if size >= LARGE
-            && let Some(block) = self.spares().take(size)
-        {
-            return block.0;
-        }
-        self.count(size);
-        malloc(size)
-    }
-
-    /// Takes back a block that was asked for with `size`.
-    #[inline(never)]
-    fn take_back(&self, block: Block, size: usize) {
-        if size >= LARGE {
-            let bytes = block.bytes();
-            let kept = self.spares().keep(block, bytes);
-            return kept.unwrap_or_else(Block::free_with_pages);
-        }
-        let more = |bytes: usize| Some(bytes + size).filter(|bytes| *bytes <= RESIDENT);
-        match self.resident.fetch_update(Relaxed, Relaxed, more) {
-            Ok(_) => block.free(),
-            Err(_) => block.free_with_pages(),
-        }
-    }
-
-    fn cares_for(&self, size: usize) -> bool {
-        size >= SMALL && self.is_on.load(Relaxed)
-    }
+fn can_be_spare(size: usize) -> bool {
+    SIZES.contains(&size) && KEEPS_SPARES.load(Ordering::Relaxed)
 }
+
+#[inline(never)]
+fn spare_or_new(size: usize) -> *mut c_void {
+    let spare = spares().take(size);
+    spare.map_or_else(|| malloc(rounded(size)), |block| block.0)
+}
+
+/// Keeps a block that was asked for with `size`, or returns it.
+#[inline(never)]
+fn keep_or_return(block: Block, size: usize) {
+    // The block may be from before `begin`, and have less than the rounded size.
+    let size = block.bytes().min(rounded(size));
+    let kept = spares().keep(block, size);
+    kept.unwrap_or_else(Block::free_with_pages);
+}
+
+struct Allocator;
 
 // SAFETY: a block with more alignment than `malloc` gives comes from `System` and goes back there. Each other block
 // comes from glibc, has at least the size that was asked for, and has one owner at a time.
@@ -132,7 +93,7 @@ unsafe impl GlobalAlloc for Allocator {
         match layout.size() {
             // SAFETY: the caller has the same duties towards `System`.
             _ if layout.align() > ALIGNED => unsafe { System.alloc(layout) },
-            size if self.cares_for(size) => self.take(size).cast(),
+            size if can_be_spare(size) => spare_or_new(size).cast(),
             size => malloc(size.max(ALIGNED)).cast(),
         }
     }
@@ -143,8 +104,8 @@ unsafe impl GlobalAlloc for Allocator {
             // SAFETY: as in `alloc`.
             return unsafe { System.alloc_zeroed(layout) };
         }
-        self.count(layout.size());
-        calloc(layout.size().max(ALIGNED), 1).cast()
+        // Takes no spare: new pages are zero already, and need no memory until they are written.
+        calloc(rounded(layout.size()).max(ALIGNED), 1).cast()
     }
 
     #[inline]
@@ -152,7 +113,7 @@ unsafe impl GlobalAlloc for Allocator {
         match layout.size() {
             // SAFETY: as in `alloc`.
             _ if layout.align() > ALIGNED => unsafe { System.dealloc(start, layout) },
-            size if self.cares_for(size) => self.take_back(Block(start.cast()), size),
+            size if can_be_spare(size) => keep_or_return(Block(start.cast()), size),
             _ => Block(start.cast()).free(),
         }
     }
@@ -163,13 +124,14 @@ unsafe impl GlobalAlloc for Allocator {
             // SAFETY: as in `alloc`.
             return unsafe { System.realloc(start, layout, size) };
         }
-        let shared = layout.size().min(size);
-        if shared > COPIED || !self.cares_for(layout.size().max(size)) {
+        let (old, shared) = (layout.size(), layout.size().min(size));
+        if shared > COPIED || !can_be_spare(old) && !can_be_spare(size) {
             // SAFETY: the caller owns the block, which is from glibc.
-            return unsafe { realloc(start.cast(), size.max(ALIGNED)) }.cast();
+            return unsafe { realloc(start.cast(), rounded(size).max(ALIGNED)) }.cast();
         }
         // glibc would use no spare, and keep the pages that the block leaves.
-        let new: *mut u8 = self.take(size.max(ALIGNED)).cast();
+        // SAFETY: the caller promises a size that is valid with this alignment, and not zero.
+        let new = unsafe { self.alloc(Layout::from_size_align_unchecked(size, layout.align())) };
         if !new.is_null() {
             // SAFETY: both blocks have at least `shared` bytes, and the caller gives up the old one.
             unsafe {
@@ -217,7 +179,8 @@ mod tests {
     #[test]
     fn blocks_keep_their_content_while_their_neighbours_change_and_go() {
         begin(true);
-        let sizes = [1, SMALL - 1, SMALL, 70_001, LARGE - 1, LARGE, COPIED + 1];
+        let small = *SIZES.start();
+        let sizes = [1, small - 1, small, 70_001, 300_000, COPIED + 1, COPIED * 2];
         let churn = |mark: u8| {
             let mut all: Vec<Vec<u8>> = Vec::new();
             for (from, to) in sizes.iter().flat_map(|from| sizes.map(|to| (*from, to))) {
@@ -229,7 +192,6 @@ mod tests {
                 assert!(vec![0_u8; to] == [0].repeat(to), "{to} zeros");
             }
             // Frees every second block, with its pages.
-            ALLOCATOR.resident.store(RESIDENT, Relaxed);
             let kept: Vec<_> = all.into_iter().step_by(2).collect();
             return_unused();
             return_unused();

@@ -1,72 +1,113 @@
-//! Keeps large blocks of free memory for their next use. Allocates nothing, because the allocator calls it.
+//! Keeps blocks of free memory for their next use.
+//!
+//! The allocator calls this module, which therefore allocates only blocks that cannot become spares.
 
-/// Blocks are large from this number of bytes on.
-pub const LARGE: usize = 256 << 10;
-/// Most bytes in all blocks. The largest multi needs 11 MiB.
+use std::collections::VecDeque;
+use std::ops::RangeInclusive;
+
+/// Sizes of blocks that can become spares, in bytes. Smaller ones have hardly a whole page.
+pub const SIZES: RangeInclusive<usize> = SMALLEST..=MOST / 2;
+const SMALLEST: usize = 16 << 10;
+/// Most bytes in all spares. The largest multi needs 11 MiB.
 const MOST: usize = 32 << 20;
+/// Most spares of one size.
+const MOST_ALIKE: usize = 1024;
+/// Number of sizes from one power of two to the next. A block wastes at most an eighth, then.
+const STEPS: usize = 8;
+const CLASSES: usize = class_of(MOST / 2) + 1;
+
+/// Returns the size to ask the system for, so that the block can serve all similar requests later.
+pub fn rounded(size: usize) -> usize {
+    match SIZES.contains(&size) {
+        true => size.next_multiple_of(step_at(size)),
+        false => size,
+    }
+}
+
+const fn step_at(size: usize) -> usize {
+    (1 << size.ilog2()) / STEPS
+}
+
+/// The number of the largest class whose requests a block of this size can serve.
+const fn class_of(size: usize) -> usize {
+    (size / SMALLEST).ilog2() as usize * STEPS + size / step_at(size) - STEPS
+}
+
+/// The size of the requests in a class, in bytes.
+const fn size_in(class: usize) -> usize {
+    (SMALLEST << (class / STEPS)) / STEPS * (STEPS + class % STEPS)
+}
 
 /// Free blocks.
 pub struct Spares<B> {
-    /// The blocks at the start, the oldest first.
-    places: [Option<Spare<B>>; MOST / LARGE],
-    count: usize,
+    classes: [Class<B>; CLASSES],
     bytes: usize,
+}
+
+/// Free blocks of one size.
+struct Class<B> {
+    /// The blocks, the oldest first.
+    blocks: VecDeque<B>,
     /// Number of blocks that have been here since the last call of [`Spares::age`].
     old: usize,
 }
 
-struct Spare<B> {
-    block: B,
-    bytes: usize,
-}
-
 impl<B> Spares<B> {
     pub const fn new() -> Self {
+        const { assert!(MOST_ALIKE * size_of::<B>() < SMALLEST) };
         Self {
-            places: [const { None }; MOST / LARGE],
-            count: 0,
+            classes: [const { Class::new() }; CLASSES],
             bytes: 0,
-            old: 0,
         }
     }
 
-    /// Keeps a block of so many `bytes`, or gives it back if it is not large or there is no room.
-    pub fn keep(&mut self, block: B, bytes: usize) -> Result<(), B> {
-        if !(LARGE..=MOST - self.bytes).contains(&bytes) {
+    /// Keeps a block of `size` bytes. Gives it back if it has none of the [`SIZES`], or if there is no room.
+    pub fn keep(&mut self, block: B, size: usize) -> Result<(), B> {
+        if !SIZES.contains(&size) || self.bytes + size > MOST {
             return Err(block);
         }
-        self.places[self.count] = Some(Spare { block, bytes });
-        self.count += 1;
-        self.bytes += bytes;
+        let class = class_of(size);
+        let blocks = &mut self.classes[class].blocks;
+        if blocks.len() == MOST_ALIKE || blocks.try_reserve(1).is_err() {
+            return Err(block);
+        }
+        blocks.push_back(block);
+        self.bytes += size_in(class);
         Ok(())
     }
 
-    /// Takes the newest block that has so many `bytes`, and at most an eighth more. A znode may keep it for years.
-    pub fn take(&mut self, bytes: usize) -> Option<B> {
-        let sizes = bytes..=bytes.saturating_add(bytes / 8);
-        let fits = |spare: &Spare<B>| sizes.contains(&spare.bytes);
-        let mut places = self.places[..self.count].iter();
-        let place = places.rposition(|spare| spare.as_ref().is_some_and(fits))?;
-        self.remove(place)
+    /// Takes the newest block for a request of `size` bytes.
+    pub fn take(&mut self, size: usize) -> Option<B> {
+        let class = SIZES.contains(&size).then(|| class_of(rounded(size)))?;
+        let Class { blocks, old } = &mut self.classes[class];
+        let block = blocks.pop_back()?;
+        *old = blocks.len().min(*old);
+        self.bytes -= size_in(class);
+        Some(block)
     }
 
     /// Lets all present blocks count as old.
     pub fn age(&mut self) {
-        self.old = self.count;
+        for class in &mut self.classes {
+            class.old = class.blocks.len();
+        }
     }
 
     /// Takes a block that nobody has needed since the last call of [`Spares::age`].
     pub fn take_old(&mut self) -> Option<B> {
-        (self.old > 0).then(|| self.remove(0))?
+        let class = self.classes.iter().position(|class| class.old > 0)?;
+        self.classes[class].old -= 1;
+        self.bytes -= size_in(class);
+        self.classes[class].blocks.pop_front()
     }
+}
 
-    fn remove(&mut self, place: usize) -> Option<B> {
-        let Spare { block, bytes } = self.places[place].take()?;
-        self.places[place..self.count].rotate_left(1);
-        self.count -= 1;
-        self.bytes -= bytes;
-        self.old -= usize::from(place < self.old);
-        Some(block)
+impl<B> Class<B> {
+    const fn new() -> Self {
+        Self {
+            blocks: VecDeque::new(),
+            old: 0,
+        }
     }
 }
 
@@ -75,42 +116,48 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_block_that_wastes_little_is_taken() {
-        let mut spares = Spares::new();
-        for (block, bytes) in [('a', 8), ('b', 9), ('c', 10), ('d', 7)] {
-            assert_eq!(spares.keep(block, bytes * LARGE), Ok(()));
+    fn a_block_serves_only_requests_that_fit_and_waste_little() {
+        let edges = (0..CLASSES).map(size_in);
+        let sizes: Vec<_> = edges.flat_map(|size| [size - 1, size, size + 1]).collect();
+        for (&size, &asked) in sizes.iter().flat_map(|a| sizes.iter().map(move |b| (a, b))) {
+            let mut spares = Spares::new();
+            let is_kept = spares.keep((), size).is_ok();
+            assert_eq!(is_kept, SIZES.contains(&size));
+            match spares.take(asked) {
+                Some(()) => assert!((asked..=asked + asked / 4).contains(&size)),
+                None => assert!(size != rounded(asked) || !is_kept, "{asked}"),
+            }
+            assert!((asked..=asked + asked / 8).contains(&rounded(asked)));
         }
-        let taken = [(); 3].map(|()| spares.take(8 * LARGE));
-        assert_eq!(taken, [Some('b'), Some('a'), None]);
-        assert_eq!(spares.take(usize::MAX), None);
     }
 
     #[test]
-    fn small_blocks_and_those_beyond_the_limit_are_given_back() {
-        let mut spares = Spares::new();
-        assert_eq!(spares.keep(0, LARGE - 1), Err(0));
-        assert_eq!(spares.keep(0, MOST + 1), Err(0));
-        let kept = (0..1000).filter(|block| spares.keep(*block, LARGE).is_ok());
-        assert_eq!(kept.count(), MOST / LARGE);
-        assert!(spares.take(LARGE).is_some());
-        assert_eq!(spares.keep(1, LARGE + 1), Err(1));
-        assert_eq!(spares.keep(1, LARGE), Ok(()));
+    fn blocks_beyond_the_limits_are_given_back() {
+        for (size, room) in [(SMALLEST, MOST_ALIKE), (1 << 20, MOST >> 20)] {
+            let mut spares = Spares::new();
+            let kept = (0..2000_usize).filter(|block| spares.keep(*block, size).is_ok());
+            assert_eq!(kept.count(), room);
+            let capacity = spares.classes[class_of(size)].blocks.capacity();
+            assert!(capacity <= MOST_ALIKE);
+            assert_eq!(spares.take(size), Some(room - 1));
+            assert_eq!(spares.keep(1, size), Ok(()));
+        }
     }
 
     #[test]
     fn only_blocks_that_nobody_has_needed_become_old() {
         let mut spares = Spares::new();
         for block in ['a', 'b', 'c'] {
-            spares.keep(block, LARGE).unwrap();
+            spares.keep(block, SMALLEST + 8).unwrap();
         }
         assert_eq!(spares.take_old(), None);
         spares.age();
-        let used = spares.take(LARGE).unwrap();
-        spares.keep(used, LARGE).unwrap();
+        let used = spares.take(SMALLEST).unwrap();
+        spares.keep(used, SMALLEST).unwrap();
         let old = [(); 3].map(|()| spares.take_old());
         assert_eq!(old, [Some('a'), Some('b'), None]);
         spares.age();
         assert_eq!(spares.take_old(), Some('c'));
-        assert_eq!((spares.count, spares.bytes), (0, 0));
+        assert_eq!(spares.bytes, 0);
     }
 }
