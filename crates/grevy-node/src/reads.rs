@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use grevy_proto::acl::perms;
 use grevy_proto::dialect::FEATURE_FLAGS;
 use grevy_proto::event::{EventType, encode_notification};
-use grevy_proto::multi::{MultiHeader, MultiOp, MultiOps, decode_multi};
+use grevy_proto::multi::{MultiHeader, MultiOp, MultiOps};
 use grevy_proto::reply::{GetDataResponse, ReplyHeader};
 use grevy_proto::request::{PathOnly, Read, SetWatches, SetWatches2, WatchOf};
 use grevy_proto::{
@@ -179,9 +179,9 @@ pub fn expected_len<W>(
         }
         OpCode::GetEphemerals => view.tree.ephemerals_count_of(session) * LIST_ENTRY,
         OpCode::MultiRead => {
-            let ops = decode_multi(&mut reader).unwrap_or_default();
-            let each = ops.iter().map(|op| match op {
-                MultiOp::Read(op, read) => expected_of_one(*op, read, own, view),
+            let ops = MultiOps::new(&mut reader).map_while(Result::ok);
+            let each = ops.map(|op| match op {
+                MultiOp::Read(op, read) => expected_of_one(op, &read, own, view),
                 _ => 0,
             });
             each.sum()

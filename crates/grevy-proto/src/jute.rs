@@ -119,6 +119,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a byte; anything but 0 is true.
+    #[inline]
     pub fn bool(&mut self) -> Result<bool, DecodeError> {
         self.array::<1>().map(|[b]| b != 0)
     }
@@ -190,6 +191,7 @@ pub trait Decode<'a>: Sized {
 macro_rules! number {
     ($type:ty, $read:ident) => {
         impl Encode for $type {
+            #[inline]
             fn encode(&self, out: &mut Vec<u8>) {
                 out.extend_from_slice(&self.to_be_bytes());
             }
@@ -227,8 +229,14 @@ fn put_len(len: usize, out: &mut Vec<u8>) {
     i32::try_from(len).unwrap_or(i32::MAX).encode(out);
 }
 
+/// Room that is made for the fields behind a long buffer, in bytes. Otherwise, they would double the output's memory.
+const BEHIND: usize = 256;
+
 impl Encode for [u8] {
     fn encode(&self, out: &mut Vec<u8>) {
+        if self.len() > 16 * BEHIND {
+            out.reserve(self.len() + BEHIND);
+        }
         put_len(self.len(), out);
         out.extend_from_slice(self);
     }
@@ -336,6 +344,7 @@ macro_rules! record {
             $($(#[$field_meta])* pub $field: $type,)*
         }
         impl $(<$lt>)? $crate::jute::Encode for $name $(<$lt>)? {
+            #[inline]
             fn encode(&self, out: &mut alloc::vec::Vec<u8>) {
                 $($crate::jute::Encode::encode(&self.$field, out);)*
             }
@@ -344,6 +353,7 @@ macro_rules! record {
     };
     (@decode $name:ident $lt:lifetime { $($field:ident: $type:ty,)* }) => {
         impl<$lt> $crate::jute::Decode<$lt> for $name<$lt> {
+            #[inline]
             fn decode(
                 reader: &mut $crate::jute::Reader<$lt>,
             ) -> Result<Self, $crate::jute::DecodeError> {

@@ -108,6 +108,7 @@ impl<'r, 'a> MultiOps<'r, 'a> {
         }
     }
 
+    #[inline]
     fn decode_next(&mut self) -> Result<Option<MultiOp<'a>>, DecodeError> {
         let header = MultiHeader::decode(self.reader)?;
         if header.done {
@@ -126,6 +127,7 @@ impl<'a> Iterator for MultiOps<'_, 'a> {
     type Item = Result<MultiOp<'a>, DecodeError>;
 
     /// Returns nothing more after an error.
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         if self.is_over {
             return None;
@@ -137,6 +139,7 @@ impl<'a> Iterator for MultiOps<'_, 'a> {
 }
 
 /// Decodes an operation without its header. `op`: the code in the header.
+#[inline]
 pub(crate) fn decode_op<'a>(op: i32, reader: &mut Reader<'a>) -> Result<MultiOp<'a>, DecodeError> {
     let op = OpCode::from_wire(op).ok_or(DecodeError::UnknownValue(op))?;
     Ok(match op {

@@ -13,6 +13,7 @@ macro_rules! ops {
             pub const ALL: &[Self] = &[$(Self::$name,)*];
 
             /// The code with the wire value `value`.
+            #[inline]
             pub fn from_wire(value: i32) -> Option<Self> {
                 match value { $($value => Some(Self::$name),)* _ => None }
             }
@@ -119,12 +120,14 @@ impl OpCode {
     }
 
     /// Whether only [ClickHouse Keeper](crate::dialect) and its clients know the operation.
+    #[inline]
     pub fn is_dialect(self) -> bool {
         (Self::FilteredList..=Self::ListRecursive).contains(&self)
     }
 
     /// Whether the operation changes znodes or their access control lists. If its answer is lost, the
     /// change may have been made.
+    #[inline]
     pub fn is_change(self) -> bool {
         matches!(
             self,
@@ -144,6 +147,7 @@ impl OpCode {
     }
 
     /// Whether the answer shows znodes, so that it can be older than what others have written.
+    #[inline]
     pub fn shows_znodes(self) -> bool {
         matches!(
             self,

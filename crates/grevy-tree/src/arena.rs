@@ -218,6 +218,7 @@ impl Arena {
     }
 
     /// Returns a znode's name; empty for the root.
+    #[inline]
     pub(crate) fn name(&self, id: u32) -> &[u8] {
         self.name_of(self.node(id))
     }
@@ -228,6 +229,7 @@ impl Arena {
     }
 
     /// Returns a znode's data.
+    #[inline]
     pub(crate) fn data(&self, id: u32) -> Option<&[u8]> {
         let node = self.node(id);
         let bytes = self.blobs.get(node.blob, node.blob_len());
@@ -377,6 +379,7 @@ impl Arena {
     }
 
     /// Whether a znode has this path (empty for the root).
+    #[inline]
     pub(crate) fn is_at(&self, mut id: u32, path: impl AsRef<[u8]>) -> bool {
         let mut rest = path.as_ref();
         while id != ROOT {

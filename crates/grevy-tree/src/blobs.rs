@@ -54,6 +54,7 @@ impl Blobs {
     }
 
     /// Returns the string at `blob`, which is `len` bytes long.
+    #[inline]
     pub(crate) fn get(&self, blob: Blob, len: usize) -> &[u8] {
         match class_of(len) {
             Allocation::Empty => &[],

@@ -175,6 +175,7 @@ impl Tree {
     }
 
     /// Finds the znode with this path; both `/` and the empty path mean the root.
+    #[inline]
     pub fn get(&self, path: &str) -> Option<Znode<'_>> {
         let path = if path == "/" { "" } else { path };
         Some(Znode::new(self, self.find(path)?))
@@ -334,6 +335,7 @@ pub const TURNS: &str = "/zookeeper/may-stop";
 /// [`Tree::update_digest`] after changing its data.
 impl Tree {
     /// Finds a znode by its path; the root's path is empty.
+    #[inline]
     pub(crate) fn find(&self, path: &str) -> Option<u32> {
         self.find_hashed(self.hash(path), path)
     }

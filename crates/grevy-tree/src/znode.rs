@@ -37,6 +37,7 @@ impl<'a> Znode<'a> {
     }
 
     /// The znode's data; `None` is null, which differs from empty.
+    #[inline]
     pub fn data(&self) -> Option<&'a [u8]> {
         self.tree.arena.data(self.id)
     }
@@ -47,6 +48,7 @@ impl<'a> Znode<'a> {
     }
 
     /// The metadata as clients see it. Source: `DataNode.copyStat`.
+    #[inline]
     pub fn stat(&self) -> Stat {
         let node = self.tree.arena.node(self.id);
         let stat = node.stat();
@@ -84,6 +86,7 @@ impl<'a> Znode<'a> {
     }
 
     /// The znode's access control list, to check permissions.
+    #[inline]
     pub fn access(&self) -> &'a AccessList {
         self.tree.acls.list(self.acl_number())
     }

@@ -172,6 +172,7 @@ impl Unanswered {
     }
 
     /// Takes the oldest request, if it is a read.
+    #[inline]
     pub(super) fn pop_read(&mut self) -> Option<WaitingRead> {
         if !self.begins_with_read() {
             return None;

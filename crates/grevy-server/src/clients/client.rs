@@ -149,12 +149,12 @@ impl Wire {
     /// rest.
     fn drop_sent(&mut self) {
         let output = self.conn.output();
-        if self.sent > output.len() / 2 {
-            output.drain(..self.sent);
+        if self.sent > output.len() / 2 || output.capacity() > output.len() * 2 {
+            let rest = output[self.sent..].to_vec();
+            output.clear();
+            give_back(output);
+            *output = rest;
             self.sent = 0;
-        }
-        if output.capacity() > output.len() * 2 {
-            output.shrink_to_fit();
         }
     }
 }
@@ -552,16 +552,17 @@ impl Client {
                 None => Some(OpCode::CreateSession.wire().to_be_bytes()),
             };
             let op = op.map_or(0, i32::from_be_bytes);
-            let is_write = || OpCode::from_wire(op).is_some_and(OpCode::is_change);
+            let known = OpCode::from_wire(op);
+            let is_write = || known.is_some_and(OpCode::is_change);
             if !is_apart && is_write() && self.joins_line(&mut wire, frame.len()) {
                 break;
             }
-            let is_read = OpCode::from_wire(op).is_some_and(OpCode::shows_znodes);
+            let is_read = known.is_some_and(OpCode::shows_znodes);
             if is_read && self.awaits_room(&wire, || answer_len(op, frame, &wire.conn, view)) {
                 break;
             }
             if !is_apart && apart::takes_long(op, frame, &wire.conn, view) {
-                let next = match OpCode::from_wire(op) {
+                let next = match known {
                     Some(OpCode::Multi | OpCode::CloseSession) => Next::LongWrite,
                     // The thread that applies the write before this read would have to answer it.
                     _ if wire.conn.wait_for_answers() => Next::Later,

@@ -26,7 +26,7 @@ impl Blocks {
 
     fn grow(&mut self, more: usize) {
         let old = self.bytes.get(self.gap..).unwrap_or_default();
-        let mut bytes: Vec<u8> = Vec::with_capacity(BLOCK + 2 * (old.len() + more));
+        let mut bytes: Vec<u8> = Vec::with_capacity((BLOCK + old.len() + more).next_power_of_two());
         let gap = bytes.as_ptr().align_offset(BLOCK).min(BLOCK);
         bytes.resize(gap, 0);
         bytes.extend_from_slice(old);

@@ -17,6 +17,8 @@ use std::sync::Arc;
 
 /// Java writes ahead when less room than this is left, in bytes.
 const MARGIN: u64 = 4096;
+/// The largest buffer for records that stays while batches are small, in bytes.
+const KEPT_BUFFER: usize = 4 * LogOptions::MAX_PREALLOCATION as usize;
 
 /// The transaction log of a server, for one thread: [`append`](Self::append) the queued entries,
 /// then [`commit`](Self::commit) them with one write and one sync, then acknowledge.
@@ -374,9 +376,12 @@ impl Log {
     }
 
     /// Makes the mark durable; cheap if it is already. For idle moments, so that the mark covers
-    /// everything acknowledged after a later power cut.
+    /// everything acknowledged after a later power cut. Also frees the memory of a large batch.
     pub fn sync_mark(&mut self) -> Result<(), LogError> {
         self.check()?;
+        if self.records == 0 {
+            self.buf.shrink_to(KEPT_BUFFER);
+        }
         let done = match &mut self.mark {
             Some(mark) => mark.sync(),
             None => Ok(()),
@@ -456,8 +461,8 @@ impl Log {
         self.last = self.appended;
         self.records = 0;
         self.buf.written(filled);
-        self.buf
-            .shrink_to(4 * LogOptions::MAX_PREALLOCATION as usize);
+        // Another large batch is likely to follow a large one.
+        self.buf.shrink_to(KEPT_BUFFER.max(8 * filled));
         self.ahead.wrote(committed.bytes);
         let is_long = self.options.size_limit.is_some_and(|limit| end > limit);
         if core::mem::take(&mut self.ends_file) || is_long {

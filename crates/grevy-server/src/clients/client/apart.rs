@@ -16,6 +16,7 @@ const LONG_ANSWER: usize = 2_500_000;
 const LONG_SEARCH: usize = LONG_ANSWER / 4;
 
 /// Whether handling a request takes so long that other clients might notice.
+#[inline]
 pub(super) fn takes_long<W>(op: i32, frame: &[u8], conn: &Connection, view: View<'_, W>) -> bool {
     let answer = || answer_len(op, frame, conn, view);
     let Some(op) = OpCode::from_wire(op) else {
