@@ -10,7 +10,7 @@ mod musl;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod spares;
 
-/// Has free memory returned from now on. Other systems than Linux are left to their allocators.
+/// Has free memory returned from now on. Systems other than Linux are left to their allocators.
 pub fn return_when_unused() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     glibc::begin(each_second(glibc::return_unused));

@@ -54,8 +54,8 @@ const MANY: usize = 16;
 const KEPT_REPLIES: usize = 2 << 20;
 
 thread_local! {
-    /// A worker's buffer for encoding replies, so that idle connections hold none.
-    static REPLIES: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+    /// A worker's buffer for encoding replies, so that idle connections hold none. `None` in threads that only send.
+    static REPLIES: RefCell<Option<Vec<u8>>> = const { RefCell::new(None) };
 }
 
 /// A connection and its socket, which all threads share.
@@ -145,8 +145,7 @@ impl Wire {
         self.conn.output().len() > LARGE_OUTPUT
     }
 
-    /// Frees the memory of output that is sent, and that of a buffer which is too large for the
-    /// rest.
+    /// Moves the unsent output to a buffer of its own size, if the present one is far too large for it.
     fn drop_sent(&mut self) {
         let output = self.conn.output();
         if self.sent > output.len() / 2 || output.capacity() > output.len() * 2 {
@@ -810,7 +809,7 @@ fn searches(op: OpCode) -> bool {
 /// Gives a connection the worker's reply buffer to write into.
 fn lend(output: &mut Vec<u8>) {
     if output.capacity() == 0 {
-        *output = REPLIES.take();
+        *output = REPLIES.replace(Some(Vec::new())).unwrap_or_default();
     }
 }
 
@@ -818,7 +817,9 @@ fn lend(output: &mut Vec<u8>) {
 fn give_back(output: &mut Vec<u8>) {
     let buffer = std::mem::take(output);
     REPLIES.with_borrow_mut(|kept| {
-        if buffer.capacity() > kept.capacity() && buffer.capacity() <= KEPT_REPLIES {
+        if let Some(kept) = kept
+            && (kept.capacity() + 1..=KEPT_REPLIES).contains(&buffer.capacity())
+        {
             *kept = buffer;
         }
     });

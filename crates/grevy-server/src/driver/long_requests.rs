@@ -4,6 +4,7 @@
 //!
 //! All writes are applied in one order, so a short one behind long ones has to wait. A very long write
 //! is therefore decided only when the one before it is applied, and also all that came meanwhile.
+//! A long read keeps writes from being applied. Its thread then rests for a moment, until these writes are through.
 
 use super::Driver;
 use grevy_proto::Zxid;
@@ -19,6 +20,10 @@ use std::time::{Duration, Instant};
 const BEAT: Duration = Duration::from_millis(1);
 /// After this time, a long write is decided in any case: there may be no leader, or many such writes.
 const PATIENCE: Duration = Duration::from_millis(500);
+/// Reads that take less time keep no write waiting for long.
+const NOTICED: Duration = Duration::from_millis(2);
+/// Longest wait of reads for the writes that came during the last one.
+const MOST_REST: Duration = Duration::from_millis(20);
 /// Most bytes of long writes under way, behind which the next one is decided.
 const MOST: usize = 512 << 10;
 
@@ -68,9 +73,9 @@ impl LongRequests {
     pub fn start(&self, driver: Weak<Driver>) -> io::Result<()> {
         let processors = thread::available_parallelism().map_or(1, NonZero::get);
         for _ in 1..processors / 2 {
-            let shared = self.0.clone();
+            let (shared, driver) = (self.0.clone(), driver.clone());
             let thread = thread::Builder::new().name("long-reads".to_owned());
-            thread.spawn(move || help(&shared))?;
+            thread.spawn(move || help(&shared, &driver))?;
         }
         let shared = self.0.clone();
         let thread = thread::Builder::new().name("long-requests".to_owned());
@@ -97,7 +102,7 @@ impl Drop for LongRequests {
 }
 
 /// Handles reads only.
-fn help(shared: &Shared) {
+fn help(shared: &Shared, driver: &Weak<Driver>) {
     loop {
         let mut queue = shared.queue.lock();
         while queue.reads.is_empty() && !queue.is_over {
@@ -109,8 +114,32 @@ fn help(shared: &Shared) {
         let work = queue.reads.pop_front();
         drop(queue);
         if let Some(work) = work {
-            work();
+            read(work, driver);
         }
+    }
+}
+
+/// Handles a read, and then rests until the writes that came meanwhile are applied, or the time is up.
+fn read(work: Work, driver: &Weak<Driver>) {
+    let began = Instant::now();
+    work();
+    let until = Instant::now() + rest_after(began.elapsed());
+    let mut behind = None;
+    let mut are_applied = |driver: Arc<Driver>| {
+        let node = driver.node.try_lock_until(until);
+        let node = node.filter(|_| driver.waiting.is_empty());
+        node.is_some_and(|node| node.applied() >= *behind.get_or_insert(node.decided()))
+    };
+    while Instant::now() < until && !driver.upgrade().is_none_or(&mut are_applied) {
+        thread::sleep(BEAT / 4);
+    }
+}
+
+/// The longest wait after a read. Reads get about half of the time or more, however slow writes are.
+fn rest_after(took: Duration) -> Duration {
+    match took < NOTICED {
+        true => Duration::ZERO,
+        false => took.min(MOST_REST),
     }
 }
 
@@ -124,11 +153,11 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
         let since = queue.writes.front().map(|(since, _)| *since);
         let is_over = queue.is_over;
         drop(queue);
-        let Some(driver) = driver.upgrade().filter(|_| !is_over) else {
+        let Some(running) = driver.upgrade().filter(|_| !is_over) else {
             return;
         };
-        let may_write = since.is_some_and(|since| turn.has_come(&driver, since));
-        drop(driver);
+        let may_write = since.is_some_and(|since| turn.has_come(&running, since));
+        drop(running);
         let mut queue = shared.queue.lock();
         let Some((work, is_write)) = queue.take(may_write) else {
             shared.changed.wait_for(&mut queue, BEAT);
@@ -137,8 +166,10 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
         drop(queue);
         if is_write {
             turn = Turn::default();
+            work();
+        } else {
+            read(work, driver);
         }
-        work();
     }
 }
 
@@ -171,5 +202,17 @@ impl Turn {
         }
         let behind = *self.behind.get_or_insert_with(|| node.decided());
         node.applied() >= behind
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_rest_no_longer_than_they_took_and_not_after_quick_ones() {
+        let ms = Duration::from_millis;
+        let rests = [1, 2, 8, 8000].map(|took| rest_after(ms(took)));
+        assert_eq!(rests, [0, 2, 8, 20].map(ms));
     }
 }

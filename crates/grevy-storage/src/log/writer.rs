@@ -462,7 +462,8 @@ impl Log {
         self.records = 0;
         self.buf.written(filled);
         // Another large batch is likely to follow a large one.
-        self.buf.shrink_to(KEPT_BUFFER.max(8 * filled));
+        self.buf
+            .shrink_to(KEPT_BUFFER.max(filled.saturating_mul(8)));
         self.ahead.wrote(committed.bytes);
         let is_long = self.options.size_limit.is_some_and(|limit| end > limit);
         if core::mem::take(&mut self.ends_file) || is_long {

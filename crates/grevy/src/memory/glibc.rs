@@ -4,8 +4,8 @@
 //! clients had not read their events. Its remedy, `malloc_trim`, stops allocations while it looks at every free block:
 //! 0.9 s for a million.
 //!
-//! Here, each block but the small ones becomes a [spare](super::spares) first. If nobody needs it for a second, its
-//! pages are returned, and only then does glibc get it back.
+//! Most blocks therefore become [spares](super::spares) first. A spare that nobody needs for one or two seconds returns
+//! its whole pages to the system. Only then does glibc get the block back.
 
 #![expect(
     unsafe_code,
@@ -15,6 +15,7 @@
 use super::spares::{SIZES, Spares, rounded};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::ffi::{c_int, c_void};
+use std::num::NonZero;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -46,11 +47,14 @@ static ALLOCATOR: Allocator = Allocator;
 static KEEPS_SPARES: AtomicBool = AtomicBool::new(false);
 static SPARES: Mutex<Spares<Block>> = Mutex::new(Spares::new());
 
-/// Keeps spares from now on, if [`return_unused`] `is_called`. Has glibc return large blocks in any case.
-pub fn begin(is_called: bool) {
+/// Has glibc return large blocks. Also keeps spares from now on, if a thread calls [`return_unused`] for them.
+pub fn begin(has_thread: bool) {
     mallopt(M_MMAP_THRESHOLD, 256 << 10);
-    mallopt(M_TRIM_THRESHOLD, 8 << 20);
-    KEEPS_SPARES.store(is_called, Ordering::Relaxed);
+    // Each worker has a heap of its own, whose end serves the small blocks of its next batch.
+    let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
+    let kept_mib = (16 / processors).clamp(1, 8) as c_int;
+    mallopt(M_TRIM_THRESHOLD, kept_mib << 20);
+    KEEPS_SPARES.store(has_thread, Ordering::Relaxed);
 }
 
 /// Returns the spares that nobody has needed since the last call.
