@@ -3,6 +3,10 @@
 mod check;
 mod ensemble;
 mod go_on;
+#[cfg_attr(
+    not(all(target_os = "linux", any(target_env = "gnu", target_env = "musl"))),
+    path = "memory/elsewhere.rs"
+)]
 mod memory;
 mod migrate;
 mod output;

@@ -1,32 +1,35 @@
 //! Returns a server's free memory to the system, a moment after its last use.
 //!
-//! Allocators keep it by default: 200 clients that wrote 1 MB values left 236 MB behind. If it is
-//! returned at once, writing such a value takes four times the processor time.
+//! Allocators keep free memory by default: 200 clients that wrote 1 MB values left 236 MB behind. If they
+//! return it at once, writing such a value takes four times the processor time. They are set to return it at
+//! once all the same, and a [layer](allocator) above them keeps a bounded amount for a second or two.
 
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#![expect(
+    unsafe_code,
+    reason = "nothing safe does this; see above for what it saves"
+)]
+
+mod allocator;
+#[cfg(target_env = "gnu")]
 mod glibc;
 #[cfg(target_env = "musl")]
 mod musl;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod spares;
 
-/// Has free memory returned from now on. Systems other than Linux are left to their allocators.
+#[cfg(target_env = "gnu")]
+use glibc as library;
+#[cfg(target_env = "musl")]
+use musl as library;
+
+/// Has free memory returned from now on.
 pub fn return_when_unused() {
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    glibc::begin(each_second(glibc::return_unused));
-    #[cfg(target_env = "musl")]
-    each_second(musl::return_unused);
+    library::return_when_free();
+    allocator::keep_spares();
 }
 
-/// Calls `work` in a thread of its own. Returns `false` if the system refuses the thread.
-#[cfg(all(target_os = "linux", any(target_env = "gnu", target_env = "musl")))]
-fn each_second(work: fn()) -> bool {
-    let repeat = move || {
-        loop {
-            std::thread::sleep(std::time::Duration::from_secs(1));
-            work();
-        }
-    };
-    let thread = std::thread::Builder::new().name("free-memory".to_owned());
-    thread.spawn(repeat).is_ok()
+/// Has the system hand out no more huge pages, once the tree is loaded. They hold on to free memory: with them,
+/// 1,000 clients that did not read cost the packaged server 230 MiB instead of 160.
+pub fn avoid_huge_pages() {
+    // A system that refuses this has no huge pages, or keeps them.
+    let _ = rustix::thread::disable_transparent_huge_pages(true);
 }

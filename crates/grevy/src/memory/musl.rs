@@ -1,19 +1,17 @@
-//! The allocator of the packages. mimalloc returns memory that was free for a second, but looks for such
-//! memory only while the program allocates.
+//! The allocator of the packages: mimalloc.
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use std::ffi::{c_int, c_long};
 
-/// Has mimalloc look for memory to return.
-#[expect(
-    unsafe_code,
-    reason = "nothing safe does this; the parent module says what it saves"
-)]
-pub fn return_unused() {
+pub use mimalloc::MiMalloc as Heap;
+
+/// From `mimalloc.h`: after how many milliseconds free memory is returned.
+const PURGE_DELAY: c_int = 15;
+
+/// Has memory returned to the system as soon as it is free. A delay bounds nothing: with one second, 1,000 clients
+/// that did not read cost 320 MiB instead of 190.
+pub fn return_when_free() {
     unsafe extern "C" {
-        safe fn mi_collect(force: bool);
+        safe fn mi_option_set(option: c_int, value: c_long);
     }
-    // The call does nothing in a thread that has never allocated.
-    drop(std::hint::black_box(Box::new(0_u8)));
-    mi_collect(false);
+    mi_option_set(PURGE_DELAY, 0);
 }

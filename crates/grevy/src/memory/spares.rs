@@ -28,12 +28,12 @@ const fn step_at(size: usize) -> usize {
     (1 << size.ilog2()) / STEPS
 }
 
-/// The number of the largest class whose requests a block of this size can serve.
+/// The number of the class with this [`rounded`] size.
 const fn class_of(size: usize) -> usize {
     (size / SMALLEST).ilog2() as usize * STEPS + size / step_at(size) - STEPS
 }
 
-/// The size of the requests in a class, in bytes.
+/// The size of the blocks in a class, in bytes.
 const fn size_in(class: usize) -> usize {
     (SMALLEST << (class / STEPS)) / STEPS * (STEPS + class % STEPS)
 }
@@ -61,28 +61,24 @@ impl<B> Spares<B> {
         }
     }
 
-    /// Keeps a block of `size` bytes. Gives it back if it has none of the [`SIZES`], or if there is no room.
+    /// Keeps a block, or gives it back if there is no room. `size` must be one of the [`SIZES`], and [`rounded`].
     pub fn keep(&mut self, block: B, size: usize) -> Result<(), B> {
-        if !SIZES.contains(&size) || self.bytes + size > MOST {
-            return Err(block);
-        }
-        let class = class_of(size);
-        let blocks = &mut self.classes[class].blocks;
-        if blocks.len() == MOST_ALIKE || blocks.try_reserve(1).is_err() {
+        let blocks = &mut self.classes[class_of(size)].blocks;
+        let is_full = self.bytes + size > MOST || blocks.len() == MOST_ALIKE;
+        if is_full || blocks.try_reserve(1).is_err() {
             return Err(block);
         }
         blocks.push_back(block);
-        self.bytes += size_in(class);
+        self.bytes += size;
         Ok(())
     }
 
-    /// Takes the newest block for a request of `size` bytes.
+    /// Takes the newest block that was kept with `size`.
     pub fn take(&mut self, size: usize) -> Option<B> {
-        let class = SIZES.contains(&size).then(|| class_of(rounded(size)))?;
-        let Class { blocks, old } = &mut self.classes[class];
+        let Class { blocks, old } = &mut self.classes[class_of(size)];
         let block = blocks.pop_back()?;
         *old = blocks.len().min(*old);
-        self.bytes -= size_in(class);
+        self.bytes -= size;
         Some(block)
     }
 
@@ -93,12 +89,12 @@ impl<B> Spares<B> {
         }
     }
 
-    /// Takes a block that nobody has needed since the last call of [`Spares::age`].
-    pub fn take_old(&mut self) -> Option<B> {
+    /// Takes a block that nobody has needed since the last call of [`Spares::age`]. Also returns its size.
+    pub fn take_old(&mut self) -> Option<(B, usize)> {
         let class = self.classes.iter().position(|class| class.old > 0)?;
         self.classes[class].old -= 1;
         self.bytes -= size_in(class);
-        self.classes[class].blocks.pop_front()
+        Some((self.classes[class].blocks.pop_front()?, size_in(class)))
     }
 }
 
@@ -116,18 +112,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_block_serves_only_requests_that_fit_and_waste_little() {
-        let edges = (0..CLASSES).map(size_in);
-        let sizes: Vec<_> = edges.flat_map(|size| [size - 1, size, size + 1]).collect();
-        for (&size, &asked) in sizes.iter().flat_map(|a| sizes.iter().map(move |b| (a, b))) {
-            let mut spares = Spares::new();
-            let is_kept = spares.keep((), size).is_ok();
-            assert_eq!(is_kept, SIZES.contains(&size));
-            match spares.take(asked) {
-                Some(()) => assert!((asked..=asked + asked / 4).contains(&size)),
-                None => assert!(size != rounded(asked) || !is_kept, "{asked}"),
-            }
-            assert!((asked..=asked + asked / 8).contains(&rounded(asked)));
+    fn each_rounded_size_has_a_class_of_its_own_and_wastes_little() {
+        let edges = SIZES
+            .step_by(1024)
+            .flat_map(|size| [size - 1, size, size + 1]);
+        for size in edges.filter(|size| SIZES.contains(size)) {
+            let block = rounded(size);
+            assert!((size..=size + size / 8).contains(&block), "{size}");
+            assert!(class_of(block) < CLASSES, "{size}");
+            assert_eq!(size_in(class_of(block)), block);
+        }
+        for size in [1, SMALLEST - 1, SIZES.end() + 1, usize::MAX] {
+            assert_eq!(rounded(size), size);
         }
     }
 
@@ -148,16 +144,16 @@ mod tests {
     fn only_blocks_that_nobody_has_needed_become_old() {
         let mut spares = Spares::new();
         for block in ['a', 'b', 'c'] {
-            spares.keep(block, SMALLEST + 8).unwrap();
+            spares.keep(block, SMALLEST).unwrap();
         }
         assert_eq!(spares.take_old(), None);
         spares.age();
         let used = spares.take(SMALLEST).unwrap();
         spares.keep(used, SMALLEST).unwrap();
-        let old = [(); 3].map(|()| spares.take_old());
+        let old = [(); 3].map(|()| spares.take_old().map(|(block, _)| block));
         assert_eq!(old, [Some('a'), Some('b'), None]);
         spares.age();
-        assert_eq!(spares.take_old(), Some('c'));
+        assert_eq!(spares.take_old(), Some(('c', SMALLEST)));
         assert_eq!(spares.bytes, 0);
     }
 }
