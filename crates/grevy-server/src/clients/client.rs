@@ -72,6 +72,8 @@ pub struct Client {
     aborted: AtomicBool,
     /// When bytes last came, in µs on the server's clock. They may not have been handled yet.
     received: AtomicU64,
+    /// Whether the task is taking bytes from the socket, which do not count as progress yet.
+    is_receiving: AtomicBool,
     /// Number of things that other threads have to do before more frames are handled; see
     /// [`Client::resume`].
     pauses: AtomicU8,

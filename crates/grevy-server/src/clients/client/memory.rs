@@ -164,8 +164,10 @@ impl Client {
         polled.is_ok() && socket[0].revents().contains(PollFlags::OUT)
     }
 
-    /// Whether the client has sent something that the server has not received yet.
+    /// Whether the client has sent something that the server has not received and counted yet.
     fn has_unreceived(&self) -> bool {
+        // Asks the socket first: the task may empty it at any moment.
         rustix::io::ioctl_fionread(&self.socket).is_ok_and(|bytes| bytes > 0)
+            || self.is_receiving.load(Ordering::Acquire)
     }
 }

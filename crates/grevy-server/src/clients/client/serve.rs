@@ -119,6 +119,7 @@ impl Serve {
             is_in_line: AtomicBool::new(false),
             waits_for_room: AtomicBool::new(false),
             received: AtomicU64::new(now.time.0),
+            is_receiving: AtomicBool::new(false),
             worker,
             protocol,
         });
@@ -195,7 +196,10 @@ impl Serve {
             if self.state != State::Draining && !self.is_receptive() {
                 return Poll::Pending;
             }
-            ready!(self.poll_receive(cx))?;
+            self.client.is_receiving.store(true, Ordering::Release);
+            let received = self.poll_receive(cx);
+            self.client.is_receiving.store(false, Ordering::Release);
+            ready!(received)?;
             if turn.is_over(&self.client.shared.clock) {
                 return give_way(cx);
             }
