@@ -1,22 +1,16 @@
 //! Recipes that outlive the session in which they began.
 
-use grevy_client::{Client, CreateOptions, Sessions};
+use crate::victim::expire;
+use grevy_client::{CreateOptions, Sessions};
 use grevy_recipes::{Instance, Instances, Live, Presence};
-use grevy_testing::TestServer;
+use grevy_testing::{Relay, TestServer};
 use std::time::Duration;
-
-/// Ends a session as an expiry does.
-async fn expire(client: &Client, server: &TestServer) {
-    let ticket = client.ticket().expect("it has a session");
-    let thief = server.connector().resume(ticket).connect().await;
-    thief.expect("the session can be resumed").close().await;
-    client.ended().await;
-}
 
 #[tokio::test]
 async fn an_entry_and_its_view_outlive_their_session() {
     let server = TestServer::new("outlive");
-    let sessions = Sessions::connect(server.connector()).await.unwrap();
+    let relay = Relay::to(&server).await;
+    let sessions = Sessions::connect(relay.connector()).await.unwrap();
     let other = Sessions::connect(server.connector()).await.unwrap();
     let here = Presence::member(&sessions, "/workers", "w", b"idle")
         .await
@@ -29,7 +23,8 @@ async fn an_entry_and_its_view_outlive_their_session() {
     };
     let first = sessions.client();
     assert_eq!(owner(&seen.get()), Some(first.session_id()));
-    expire(&first, &server).await;
+    expire(&first, &relay, &server).await;
+    first.ended().await;
     here.update(|data| *data = b"busy".to_vec());
     let renewed = loop {
         let node = seen.changed().await.unwrap();

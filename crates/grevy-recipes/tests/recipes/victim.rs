@@ -44,11 +44,7 @@ impl Victim {
         match fate {
             Fate::CutOff => self.relay.set(Network::Down),
             Fate::Paused => self.relay.set(Network::Frozen),
-            Fate::Expired => {
-                let ticket = self.client.ticket().expect("it has a session");
-                let thief = server.connector().resume(ticket).connect().await;
-                thief.expect("the session can be resumed").close().await;
-            }
+            Fate::Expired => expire(&self.client, &self.relay, server).await,
         }
     }
 
@@ -60,4 +56,14 @@ impl Victim {
             state = self.client.state_other_than(state).await;
         }
     }
+}
+
+/// Ends the session of a client behind `relay`, as an expiry does.
+pub async fn expire(client: &Client, relay: &Relay, server: &TestServer) {
+    let ticket = client.ticket().expect("it has a session");
+    // Otherwise the client could take the session back before it is closed.
+    relay.set(Network::Frozen);
+    let thief = server.connector().resume(ticket).connect().await;
+    thief.expect("the session can be resumed").close().await;
+    relay.cut();
 }

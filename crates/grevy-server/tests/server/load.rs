@@ -68,19 +68,13 @@ fn slow_requests_are_told_with_the_reason() {
     let server = TestServer::start_on(&file, Arc::new(Gated(gate.clone())));
     let mut client = Client::connect(server.address);
     client.create("/a", b"", 0);
-    gate.set(true);
+    gate.shut_for_logs();
     let write = Client::set_frame("/a", b"x");
     client
         .stream
         .write_all(&write)
         .expect("the server takes it");
-    let waits = || {
-        server
-            .parts
-            .driver
-            .look_at_node(|node| node.outstanding() > 0)
-    };
-    server.wait_until(waits, "the write waits for the disk");
+    server.wait_until(|| gate.has_held(), "the write waits for the disk");
     let start = server.parts.clock.time();
     let is_late = || server.parts.clock.time() - start > Duration::from_millis(30);
     server.wait_until(is_late, "time passes");

@@ -13,6 +13,12 @@ fn purging_keeps_pace_with_snapshots() {
     for number in 0..300 {
         client.create(&format!("/n{number}"), b"", 0);
     }
+    // No snapshot begins while another one is written, however long that takes.
+    let end = Instant::now() + PATIENCE;
+    while server.parts.storage.snapshots.outcome().tries < 5 {
+        assert!(Instant::now() < end, "too few snapshots are written");
+        client.set("/n0", b"");
+    }
     let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("server-purging/data/version-2");
     let count = |prefix: &str| {
         let entries = fs::read_dir(&directory).expect("the data");

@@ -14,6 +14,7 @@ use std::io;
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread::{JoinHandle, sleep};
 use std::time::{Duration, Instant};
@@ -22,19 +23,34 @@ use tokio::sync::oneshot;
 /// Whether a disk is too full to write to a file.
 type IsFull = Box<dyn Fn(&Path) -> bool + Send>;
 
-/// Lets all syncs through, or none.
+/// Whether a sync of a file or directory is held up.
+type IsShut = fn(&Path) -> bool;
+
+/// Lets syncs through, or holds them up.
 #[derive(Default)]
 pub struct Gate {
     is_full: Mutex<Option<IsFull>>,
-    is_shut: Mutex<bool>,
+    is_shut: Mutex<Option<IsShut>>,
     opened: Condvar,
+    has_held: AtomicBool,
 }
 
 impl Gate {
     /// Holds up all syncs, or lets them through.
     pub fn set(&self, is_shut: bool) {
-        *self.is_shut.lock().expect("nobody panics") = is_shut;
+        *self.is_shut.lock().expect("nobody panics") = is_shut.then_some(|_| true);
         self.opened.notify_all();
+    }
+
+    /// Holds up the syncs of transaction logs, and no others.
+    pub fn shut_for_logs(&self) {
+        let is_log = |path: &Path| path.file_stem().is_some_and(|stem| stem == "log");
+        *self.is_shut.lock().expect("nobody panics") = Some(is_log);
+    }
+
+    /// Whether a sync has been held up.
+    pub fn has_held(&self) -> bool {
+        self.has_held.load(Ordering::Relaxed)
     }
 
     /// Lets writes to some files find the disk full.
@@ -42,9 +58,12 @@ impl Gate {
         *self.is_full.lock().expect("nobody panics") = Some(Box::new(is_full));
     }
 
-    fn pass(&self) {
-        let is_shut = self.is_shut.lock().expect("nobody panics");
-        drop(self.opened.wait_while(is_shut, |is_shut| *is_shut));
+    fn pass(&self, path: &Path) {
+        let mut is_shut = self.is_shut.lock().expect("nobody panics");
+        while is_shut.is_some_and(|is_shut| is_shut(path)) {
+            self.has_held.store(true, Ordering::Relaxed);
+            is_shut = self.opened.wait(is_shut).expect("nobody panics");
+        }
     }
 }
 
@@ -76,7 +95,7 @@ impl Disk for Gated {
     }
 
     fn sync_dir(&self, dir: &Path) -> Result<(), DiskError> {
-        self.0.pass();
+        self.0.pass(dir);
         RealDisk.sync_dir(dir)
     }
 
@@ -109,7 +128,7 @@ impl File for GatedFile {
     }
 
     fn sync(&self) -> Result<(), DiskError> {
-        self.1.pass();
+        self.1.pass(&self.2);
         self.0.sync()
     }
 }

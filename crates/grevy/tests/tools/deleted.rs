@@ -37,7 +37,10 @@ fn delete_snapshots(name: &str) -> TestServer {
     let logs = format!("{PATIENT}dataLogDir={}\n", directory.join("logs").display());
     let server = TestServer::start(directory, &logs);
     server.ok(&["create", "/before", "x"]);
+    // Otherwise the server could write a file anew before the directory is gone.
+    server.signal("STOP");
     fs::remove_dir_all(server.data().join("version-2")).expect("it is there");
+    server.signal("CONT");
     server
 }
 

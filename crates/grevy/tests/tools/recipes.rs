@@ -477,6 +477,22 @@ fn watch_until_ignores_other_changes() {
     assert_eq!(String::from_utf8_lossy(&output.stdout), "deleted /w\n");
 }
 
+/// Waits until `grevy watch /w` knows that it has its watch. Returns a function that reads its next line.
+fn lines_of_watch(server: &TestServer, child: &mut Child) -> impl FnMut() -> String + use<> {
+    let mut told = BufReader::new(child.stdout.take().expect("it is piped"));
+    let mut next = move || {
+        let mut line = String::new();
+        told.read_line(&mut line).expect("it prints text");
+        line
+    };
+    wait_for(server, "wchs", "Total watches:1");
+    server.ok(&["create", "/w"]);
+    assert_eq!(next(), "created /w\n");
+    server.ok(&["rm", "/w"]);
+    assert_eq!(next(), "deleted /w\n");
+    next
+}
+
 #[test]
 fn watch_continues_with_a_new_session() {
     let mut server = TestServer::new("watch-again");
@@ -486,7 +502,7 @@ fn watch_continues_with_a_new_session() {
         .stderr(Stdio::piped())
         .spawn()
         .expect("the command can be run");
-    wait_for(&server, "wchs", "Total watches:1");
+    let mut next = lines_of_watch(&server, &mut child);
     let start = Instant::now();
     server.kill();
     // After the session is lost, each failed attempt to open a new one is reported, once a second.
@@ -498,12 +514,6 @@ fn watch_continues_with_a_new_session() {
     }
     assert!(start.elapsed() >= Duration::from_secs(2));
     server.restart();
-    let mut told = BufReader::new(child.stdout.take().expect("it is piped"));
-    let mut next = || {
-        let mut line = String::new();
-        told.read_line(&mut line).expect("it prints text");
-        line
-    };
     assert_eq!(next(), "reconnected /w\n");
     server.ok(&["create", "/w"]);
     assert_eq!(next(), "created /w\n");
@@ -519,13 +529,10 @@ fn watch_reports_a_restored_connection() {
         .stdout(Stdio::piped())
         .spawn()
         .expect("the command can be run");
-    wait_for(&server, "wchs", "Total watches:1");
+    let mut next = lines_of_watch(&server, &mut child);
     server.kill();
     server.restart();
-    let mut told = BufReader::new(child.stdout.take().expect("it is piped"));
-    let mut line = String::new();
-    told.read_line(&mut line).expect("it prints text");
-    assert_eq!(line, "reconnected /w\n");
+    assert_eq!(next(), "reconnected /w\n");
     terminate(&child);
     assert_eq!(child.wait().expect("it ends").code(), Some(143));
 }
