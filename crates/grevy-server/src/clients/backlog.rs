@@ -163,6 +163,11 @@ impl Held {
         self.output > 0
     }
 
+    /// Whether received bytes are counted.
+    pub fn has_input(&self) -> bool {
+        self.input > 0
+    }
+
     /// Records how many bytes wait to be sent, and how many the answers to accepted reads will take.
     pub fn output(&mut self, backlog: &Backlog, bytes: usize, expected: usize) {
         let new = (counted(bytes), counted(expected).min(MOST_EXPECTED));

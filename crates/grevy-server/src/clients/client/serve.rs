@@ -334,8 +334,11 @@ impl Serve {
         if handled < bytes.len() {
             let unhandled = self.unhandled.get_or_insert_default();
             unhandled.extend_from_slice(&bytes[handled..]);
-            self.client.wire().is_incomplete = true;
-            if unhandled.len() > READ_BUFFER {
+            let mut wire = self.client.wire();
+            wire.is_incomplete = true;
+            // A buffer that is counted already may be nearly empty. Its client has made progress all the same.
+            if unhandled.len() > READ_BUFFER || wire.held.has_input() {
+                drop(wire);
                 self.account();
             }
         }
@@ -470,3 +473,6 @@ impl Drop for Serve {
         self.client.shared.client_ended(&self.client);
     }
 }
+
+#[cfg(test)]
+mod tests;
