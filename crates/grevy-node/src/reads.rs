@@ -7,13 +7,12 @@ use crate::connection::{ClientId, ConnectionStats, View};
 use crate::dialect::SpokenDialect;
 use crate::watches::Watches;
 use alloc::borrow::Cow;
-use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use grevy_proto::acl::perms;
 use grevy_proto::dialect::FEATURE_FLAGS;
 use grevy_proto::event::{EventType, encode_notification};
-use grevy_proto::multi::{MultiHeader, MultiOp, MultiOps};
+use grevy_proto::multi::{MultiHeader, decode_read};
 use grevy_proto::reply::{GetDataResponse, ReplyHeader};
 use grevy_proto::request::{PathOnly, Read, SetWatches, SetWatches2, WatchOf};
 use grevy_proto::{
@@ -179,11 +178,8 @@ pub fn expected_len<W>(
         }
         OpCode::GetEphemerals => view.tree.ephemerals_count_of(session) * LIST_ENTRY,
         OpCode::MultiRead => {
-            let ops = MultiOps::new(&mut reader).map_while(Result::ok);
-            let each = ops.map(|op| match op {
-                MultiOp::Read(op, read) => expected_of_one(op, &read, own, view),
-                _ => 0,
-            });
+            let reads = core::iter::from_fn(|| decode_read(&mut reader).ok()?);
+            let each = reads.map(|(op, read)| expected_of_one(op, &read, own, view));
             each.sum()
         }
         // Events that the client has missed.
@@ -205,12 +201,10 @@ fn expected_of_one<W>(op: OpCode, read: &Read<'_>, own: usize, view: View<'_, W>
     if op == OpCode::GetData && longest <= 1024 {
         return STAT + longest;
     }
-    let Some(znode) = view.tree.get(&read.path) else {
-        return STAT + own;
-    };
+    let Read { path, .. } = read;
     match op {
-        OpCode::GetData => STAT + znode.data().map_or(0, <[u8]>::len).max(own),
-        _ => STAT + znode.child_count() * LIST_ENTRY + own,
+        OpCode::GetData => STAT + view.tree.at_most(path, |it| it.data_len()).max(own),
+        _ => STAT + view.tree.at_most(path, |it| it.child_count()) * LIST_ENTRY + own,
     }
 }
 
@@ -274,7 +268,7 @@ fn record<W: Watches>(
             if watch {
                 add_watch(caller, &path, WatchMode::Child, view);
             }
-            encode_children(&znode, caller.output);
+            znode.encode_children(caller.output);
             if op == OpCode::GetChildren2 {
                 znode.stat().encode(caller.output);
             }
@@ -337,19 +331,11 @@ fn record<W: Watches>(
     Ok(())
 }
 
+#[inline]
 fn get_data<'t>(znode: &Znode<'t>) -> GetDataResponse<'t> {
     GetDataResponse {
         data: znode.data(),
         stat: znode.stat(),
-    }
-}
-
-fn encode_children(znode: &Znode<'_>, out: &mut Vec<u8>) {
-    i32::try_from(znode.child_count())
-        .unwrap_or(i32::MAX)
-        .encode(out);
-    for name in znode.children() {
-        name.encode(out);
     }
 }
 
@@ -364,6 +350,7 @@ fn readable<'t, W>(
     Ok(znode)
 }
 
+#[inline]
 fn check<W>(
     caller: &Caller<'_>,
     znode: &Znode<'_>,
@@ -420,41 +407,47 @@ fn multi_read<W>(
     view: View<'_, W>,
 ) -> Result<(), Failure> {
     let start = caller.output.len();
-    let mut ops = MultiOps::new(reader);
-    let mut next = VecDeque::new();
+    let mut reads = core::iter::from_fn(|| decode_read(reader).transpose());
+    let mut group = Vec::new();
     loop {
-        if next.is_empty() {
-            for op in ops.by_ref().take(AT_ONCE) {
-                next.push_back(op?);
-            }
-            let paths = next.iter().map(|op: &MultiOp<'_>| op.path().as_bytes());
+        group.clear();
+        for read in reads.by_ref().take(AT_ONCE) {
+            group.push(read?);
+        }
+        if !view.tree.is_small() {
+            let paths = group.iter().map(|(_, read)| read.path.as_bytes());
             view.tree.warm(paths);
         }
-        let (op, read) = match next.pop_front() {
-            Some(MultiOp::Read(op, read)) => (op, read),
-            Some(_) => return Err(ErrorCode::MarshallingError.into()),
-            None => break,
-        };
-        // A short request can name a long znode many times.
-        if caller.output.len() - start > view.config.output_limit {
-            return Err(ErrorCode::MarshallingError.into());
+        for (op, read) in &group {
+            // A short request can name a long znode many times.
+            if caller.output.len() - start > view.config.output_limit {
+                return Err(ErrorCode::MarshallingError.into());
+            }
+            answer_part(caller, *op, &read.path, view);
         }
-        match readable(caller, &read.path, view) {
-            Ok(znode) => {
-                MultiHeader::result(op).encode(caller.output);
-                match op {
-                    OpCode::GetData => get_data(&znode).encode(caller.output),
-                    _ => encode_children(&znode, caller.output),
-                }
-            }
-            Err(code) => {
-                MultiHeader::error(code.wire()).encode(caller.output);
-                code.wire().encode(caller.output);
-            }
+        if group.len() < AT_ONCE {
+            break;
         }
     }
     MultiHeader::END.encode(caller.output);
     Ok(())
+}
+
+/// Appends the result of one read of a multiRead.
+fn answer_part<W>(caller: &mut Caller<'_>, op: OpCode, path: &str, view: View<'_, W>) {
+    match readable(caller, path, view) {
+        Ok(znode) => {
+            MultiHeader::result(op).encode(caller.output);
+            match op {
+                OpCode::GetData => get_data(&znode).encode(caller.output),
+                _ => znode.encode_children(caller.output),
+            }
+        }
+        Err(code) => {
+            MultiHeader::error(code.wire()).encode(caller.output);
+            code.wire().encode(caller.output);
+        }
+    }
 }
 
 /// Registers watches of an earlier connection. Events that they missed are sent at once, with the

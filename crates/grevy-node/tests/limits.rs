@@ -87,6 +87,25 @@ fn a_multi_read_cannot_ask_for_more_than_is_held_for_a_client() {
 }
 
 #[test]
+fn a_multi_read_has_a_result_for_each_read_however_many_there_are() {
+    let mut world = World::new();
+    let (client, _) = world.connect();
+    world.create(client, "/a", 0);
+    world.sync();
+    world.frames(client);
+    let mut answer = |count| {
+        world.send(client, OpCode::MultiRead, &MultiRead(count));
+        world.frames(client).remove(0).body
+    };
+    let (end, one) = (answer(0), answer(1));
+    let result = one.strip_suffix(&end[..]).expect("the end of the list");
+    assert!(!result.is_empty());
+    for count in [2, 63, 64, 65, 128, 129] {
+        assert_eq!(answer(count), [result.repeat(count), end.clone()].concat());
+    }
+}
+
+#[test]
 fn a_client_cannot_watch_any_number_of_very_long_paths() {
     let mut world = World::new();
     let (client, _) = world.connect();

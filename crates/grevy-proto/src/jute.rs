@@ -238,9 +238,28 @@ impl Encode for [u8] {
             out.reserve(self.len() + BEHIND);
         }
         put_len(self.len(), out);
-        out.extend_from_slice(self);
+        // Most strings are short names and paths. `memcpy` of musl takes longer for one than all other work on it.
+        match self.len() {
+            4..8 => put_ends::<4>(self, out),
+            8..16 => put_ends::<8>(self, out),
+            16..32 => put_ends::<16>(self, out),
+            32..64 => put_ends::<32>(self, out),
+            _ => out.extend_from_slice(self),
+        }
     }
 }
+
+/// Appends from `N` to `2 * N` bytes with two copies of a fixed length, which may overlap.
+#[inline]
+fn put_ends<const N: usize>(bytes: &[u8], out: &mut Vec<u8>) {
+    let last = bytes.len() - N;
+    let start = out.len();
+    out.reserve(bytes.len());
+    out.extend_from_slice(&bytes[..N]);
+    out.truncate(start + last);
+    out.extend_from_slice(&bytes[last..][..N]);
+}
+
 impl Encode for str {
     fn encode(&self, out: &mut Vec<u8>) {
         self.as_bytes().encode(out);
@@ -431,5 +450,15 @@ mod tests {
         let mut out = b"x".to_vec();
         frame(&mut out, |out| out.extend_from_slice(b"abc"));
         assert_eq!(out, b"x\0\0\0\x03abc");
+    }
+
+    #[test]
+    fn buffers_of_each_length_are_appended_whole() {
+        let all: Vec<u8> = (1..=130).collect();
+        for len in 0..=130 {
+            let (bytes, mut out) = (&all[..usize::from(len)], Vec::from([255]));
+            bytes.encode(&mut out);
+            assert_eq!(out, [&[255, 0, 0, 0, len], bytes].concat());
+        }
     }
 }

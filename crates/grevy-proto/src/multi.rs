@@ -138,6 +138,17 @@ impl<'a> Iterator for MultiOps<'_, 'a> {
     }
 }
 
+/// Decodes the next operation of a multiRead, faster than [`MultiOps`]; `None` at the end. Refuses writes.
+#[inline]
+pub fn decode_read<'a>(reader: &mut Reader<'a>) -> Result<Option<(OpCode, Read<'a>)>, DecodeError> {
+    let header = MultiHeader::decode(reader)?;
+    match OpCode::from_wire(header.op) {
+        _ if header.done => Ok(None),
+        Some(op @ (OpCode::GetData | OpCode::GetChildren)) => Ok(Some((op, Read::decode(reader)?))),
+        _ => Err(DecodeError::UnknownValue(header.op)),
+    }
+}
+
 /// Decodes an operation without its header. `op`: the code in the header.
 #[inline]
 pub(crate) fn decode_op<'a>(op: i32, reader: &mut Reader<'a>) -> Result<MultiOp<'a>, DecodeError> {
@@ -181,6 +192,26 @@ pub fn encode_multi(ops: &[MultiOp<'_>], out: &mut Vec<u8>) {
 mod tests {
     use super::*;
     use alloc::vec;
+
+    #[test]
+    fn a_write_among_reads_is_refused() {
+        let read = Read {
+            path: "/a".into(),
+            watch: false,
+        };
+        let delete = MultiOp::Delete(Delete {
+            path: "/a".into(),
+            version: -1,
+        });
+        let mut bytes = Vec::new();
+        let first = MultiOp::Read(OpCode::GetChildren, read.clone());
+        encode_multi(&[first, delete], &mut bytes);
+        let mut reader = Reader::new(&bytes);
+        let expected = Some((OpCode::GetChildren, read));
+        assert_eq!(decode_read(&mut reader), Ok(expected));
+        let refusal = DecodeError::UnknownValue(OpCode::Delete.wire());
+        assert_eq!(decode_read(&mut reader), Err(refusal));
+    }
 
     #[test]
     fn reads_and_writes_do_not_mix() {

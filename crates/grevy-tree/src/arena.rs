@@ -223,6 +223,7 @@ impl Arena {
         self.name_of(self.node(id))
     }
 
+    #[inline]
     fn name_of(&self, node: &Node) -> &[u8] {
         let bytes = self.blobs.get(node.blob, node.blob_len());
         &bytes[..node.name_len as usize]
@@ -384,10 +385,11 @@ impl Arena {
         let mut rest = path.as_ref();
         while id != ROOT {
             let node = self.node(id);
-            let Some([head @ .., b'/']) = rest.strip_suffix(self.name_of(node)) else {
-                return false;
-            };
-            rest = head;
+            let name = self.name_of(node);
+            match rest.split_at(rest.len().saturating_sub(name.len())) {
+                ([head @ .., b'/'], last) if are_equal(last, name) => rest = head,
+                _ => return false,
+            }
             id = node.parent;
         }
         rest.is_empty()
@@ -431,9 +433,39 @@ impl Arena {
     }
 }
 
+/// Compares two names. Calling `memcmp` for short ones took a tenth of the time of a pipelined read.
+#[inline]
+fn are_equal(one: &[u8], other: &[u8]) -> bool {
+    fn ends<const N: usize>(bytes: &[u8]) -> (Option<&[u8; N]>, Option<&[u8; N]>) {
+        (bytes.first_chunk(), bytes.last_chunk())
+    }
+    match one.len() {
+        len if len != other.len() => false,
+        2..4 => ends::<2>(one) == ends(other),
+        4..8 => ends::<4>(one) == ends(other),
+        8..16 => ends::<8>(one) == ends(other),
+        16..=32 => ends::<16>(one) == ends(other),
+        _ => one == other,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn names_that_differ_in_any_byte_or_in_length_are_not_equal() {
+        let all = [b'a'; 70];
+        for len in 1..all.len() {
+            assert!(are_equal(&all[..len], &all[1..=len]));
+            assert!(!are_equal(&all[..len], &all[..=len]));
+            for at in 0..len {
+                let mut other = all;
+                other[at] = b'b';
+                assert!(!are_equal(&all[..len], &other[..len]), "{at} of {len}");
+            }
+        }
+    }
 
     #[test]
     fn a_node_is_small() {

@@ -57,19 +57,21 @@ enum Scheme {
 impl Schemes {
     /// Whether the list `acl` gives a client with `ids` one of the permissions `perm` (bits of
     /// [`perms`]). An empty list permits everything, and `super` may do everything.
+    #[inline]
     pub fn permits(&self, acl: &AccessList, perm: i32, ids: &[Id]) -> bool {
+        acl.public & perm != 0 || self.permits_ids(acl, perm, ids)
+    }
+
+    /// Like [`Schemes::permits`], for permissions that the list does not give to `world:anyone`.
+    fn permits_ids(&self, acl: &AccessList, perm: i32, ids: &[Id]) -> bool {
         if acl.is_empty() || ids.iter().any(|id| id.scheme == "super") {
             return true;
         }
         match acl.index() {
-            Some(index) => {
-                acl.given_to(index, "world", "anyone") & perm != 0
-                    || ids.iter().any(|id| self.given(acl, index, id) & perm != 0)
-            }
+            Some(index) => ids.iter().any(|id| self.given(acl, index, id) & perm != 0),
             None => acl
                 .iter()
-                .filter(|entry| entry.perms & perm != 0)
-                .any(|entry| entry.id == Id::ANYONE || self.is_held(&entry.id, ids)),
+                .any(|entry| entry.perms & perm != 0 && self.is_held(&entry.id, ids)),
         }
     }
 

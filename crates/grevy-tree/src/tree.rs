@@ -14,6 +14,7 @@ use crate::znode::Znode;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
+use core::cell::Cell;
 use grevy_proto::{Acl, SessionId, StatPersisted, Zxid};
 
 /// Settings of a tree.
@@ -179,6 +180,19 @@ impl Tree {
     pub fn get(&self, path: &str) -> Option<Znode<'_>> {
         let path = if path == "/" { "" } else { path };
         Some(Znode::new(self, self.find(path)?))
+    }
+
+    /// Returns at least the `measure` of the znode with this path, faster than [`Tree::get`]. Does not compare
+    /// paths, so another znode with the same hash may make the result too high.
+    #[inline]
+    pub fn at_most(&self, path: &str, measure: impl Fn(Znode<'_>) -> usize) -> usize {
+        let path = if path == "/" { "" } else { path };
+        let most = Cell::new(0);
+        self.index.find(self.hash(path), |id| {
+            most.set(most.get().max(measure(Znode::new(self, id))));
+            false
+        });
+        most.get()
     }
 
     /// All znodes. Their order depends only on the history of the tree.
@@ -540,6 +554,22 @@ mod tests {
             emulate_353_ttl: false,
             digest: true,
         }
+    }
+
+    #[test]
+    fn a_znode_with_the_same_hash_makes_no_estimate_too_low() {
+        let mut tree = Tree::new(config());
+        let mut seen = BTreeMap::new();
+        let mut paths = (0..).map(|number| alloc::format!("/{number}"));
+        let same = |path: String| Some((seen.insert(tree.hash(&path), path.clone())?, path));
+        let (short, long) = paths.find_map(same).unwrap();
+        let stat = StatPersisted::default();
+        tree.insert(ROOT, &short, Some(b"1"), acl_table::OPEN, &stat);
+        assert_eq!(tree.at_most(&short, |it| it.data_len()), 1);
+        tree.insert(ROOT, &long, Some(b"123"), acl_table::OPEN, &stat);
+        assert_eq!(tree.at_most(&long, |it| it.data_len()), 3);
+        assert_eq!(tree.at_most("/none", |it| it.data_len()), 0);
+        assert_eq!(tree.at_most("/", |it| it.child_count()), 3);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use crate::tree::Tree;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::Range;
-use grevy_proto::{Acl, SessionId, Stat, StatPersisted};
+use grevy_proto::{Acl, Encode, SessionId, Stat, StatPersisted};
 
 /// The number of an access control list in this tree. Equal numbers mean equal lists as long as no
 /// transaction is applied in between.
@@ -43,7 +43,7 @@ impl<'a> Znode<'a> {
     }
 
     /// The length of the data in bytes.
-    pub(crate) fn data_len(&self) -> usize {
+    pub fn data_len(&self) -> usize {
         self.tree.arena.node(self.id).data_len()
     }
 
@@ -103,6 +103,16 @@ impl<'a> Znode<'a> {
     /// The names of the children. Their order depends only on the history of the tree.
     pub fn children(&self) -> impl ExactSizeIterator<Item = &'a str> + use<'a> {
         self.child_znodes().map(|child| child.name())
+    }
+
+    /// Appends the list of the children's [names](Self::children), as jute has it.
+    pub fn encode_children(&self, out: &mut Vec<u8>) {
+        let arena = &self.tree.arena;
+        let ids = arena.node(self.id).children();
+        i32::try_from(ids.len()).unwrap_or(i32::MAX).encode(out);
+        for &id in ids {
+            arena.name(id).encode(out);
+        }
     }
 
     /// The children, in the order of their [names](Self::children).

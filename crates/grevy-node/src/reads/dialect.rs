@@ -4,8 +4,7 @@
 //! and the tree is not locked for long.
 
 use super::{
-    Caller, Failure, LIST_ENTRY, STAT, add_watch, check, encode_children, expected_of_one,
-    readable, record,
+    Caller, Failure, LIST_ENTRY, STAT, add_watch, check, expected_of_one, readable, record,
 };
 use crate::connection::View;
 use crate::dialect::{SpokenDialect, Told};
@@ -115,7 +114,7 @@ fn listed<'t, W: Watches>(
 
 fn encode_list(caller: &mut Caller<'_>, znode: &Znode<'_>, children: Option<&[Znode<'_>]>) {
     match children {
-        None => encode_children(znode, caller.output),
+        None => znode.encode_children(caller.output),
         Some(children) => {
             encode_len(children.len(), caller.output);
             for child in children {

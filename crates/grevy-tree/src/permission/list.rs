@@ -34,6 +34,8 @@ pub struct AccessList {
     index: Option<Index>,
     /// Bytes of memory, about.
     size: usize,
+    /// The permissions that everybody has.
+    pub(super) public: i32,
 }
 
 /// The permissions that a list gives, by identity.
@@ -55,15 +57,19 @@ impl AccessList {
     pub fn new(entries: Vec<Acl>, seed: u64) -> Self {
         let is_long = entries.len() >= LONG;
         let size = |acl: &Acl| ENTRY + acl.id.scheme.len() + acl.id.id.len();
+        let public = entries.iter().filter(|acl| acl.id == Id::ANYONE);
         Self {
+            public: public.fold(0, |all, acl| all | acl.perms),
             size: entries.iter().map(size).sum(),
             index: is_long.then(|| Index::new(&entries, seed)),
             entries: entries.into(),
         }
     }
 
-    const fn constant(entries: &'static [Acl]) -> Self {
+    /// Makes a list whose only entry is for everybody.
+    const fn constant(entries: &'static [Acl; 1]) -> Self {
         Self {
+            public: entries[0].perms,
             entries: Cow::Borrowed(entries),
             index: None,
             size: 0,
