@@ -104,7 +104,6 @@ pub fn run(arguments: &Arguments) -> ExitCode {
     let data_dir = loaded.config.storage.data_dir.clone();
     let config = loaded.config.clone();
     let started = Server::start(loaded);
-    memory::avoid_huge_pages();
     let runtime = match runtime::with_helpers() {
         Ok(runtime) => runtime,
         Err(error) => return fail(UNEXPECTED, &error),

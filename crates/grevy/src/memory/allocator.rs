@@ -4,7 +4,7 @@
 //! would keep the pages of blocks that lie between others: 150 MB after 1,000 clients had not read their events. Its
 //! remedy, `malloc_trim`, stops allocations while it looks at every free block: 0.9 s for a million.
 
-use super::library::Heap;
+use super::library::{self, Heap};
 use super::spares::{SIZES, Spares, rounded};
 use std::alloc::{GlobalAlloc, Layout};
 use std::ffi::{c_int, c_void};
@@ -17,7 +17,7 @@ use std::time::Duration;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The alignment of spares, in bytes. Hash tables need so much.
 const ALIGNED: usize = 16;
-/// Blocks of more bytes change their size without being copied, which could keep others waiting.
+/// Blocks of more bytes are left to the heap when their size changes. A copy takes long, and glibc needs none.
 const COPIED: usize = 2 << 20;
 
 #[global_allocator]
@@ -32,6 +32,7 @@ pub fn keep_spares() {
         loop {
             thread::sleep(INTERVAL);
             return_unused();
+            library::return_overdue();
         }
     });
     KEEPS_SPARES.store(started.is_ok(), Ordering::Relaxed);
@@ -88,7 +89,7 @@ unsafe impl GlobalAlloc for Allocator {
         unsafe { Heap.alloc(layout) }
     }
 
-    /// Takes no spare: new pages are zero already, and need no memory until they are written.
+    /// Takes no spare: the heap need not clear pages that are new.
     #[inline(never)]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller promises a size above zero.

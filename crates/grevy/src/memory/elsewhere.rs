@@ -2,6 +2,3 @@
 
 /// Does nothing.
 pub fn return_when_unused() {}
-
-/// Does nothing.
-pub fn avoid_huge_pages() {}

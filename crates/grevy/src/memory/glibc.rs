@@ -21,3 +21,6 @@ pub fn return_when_free() {
     let kept_mib = (16 / processors).clamp(1, 8) as c_int;
     mallopt(M_TRIM_THRESHOLD, kept_mib << 20);
 }
+
+/// Does nothing: glibc returns memory at once or never.
+pub fn return_overdue() {}

@@ -7,11 +7,24 @@ pub use mimalloc::MiMalloc as Heap;
 /// From `mimalloc.h`: after how many milliseconds free memory is returned.
 const PURGE_DELAY: c_int = 15;
 
-/// Has memory returned to the system as soon as it is free. A delay bounds nothing: with one second, 1,000 clients
-/// that did not read cost 320 MiB instead of 190.
+/// Milliseconds for which mimalloc keeps free memory. Without any, writes of 10 KB took twice the processor time.
+/// With a second, 1,000 clients that did not read cost 320 MiB instead of 180.
+const MOMENT: c_long = 100;
+
+unsafe extern "C" {
+    safe fn mi_option_set(option: c_int, value: c_long);
+    safe fn mi_thread_init();
+    safe fn mi_collect(force: bool);
+}
+
+/// Has memory returned to the system a moment after it is free.
 pub fn return_when_free() {
-    unsafe extern "C" {
-        safe fn mi_option_set(option: c_int, value: c_long);
-    }
-    mi_option_set(PURGE_DELAY, 0);
+    mi_option_set(PURGE_DELAY, MOMENT);
+}
+
+/// Returns the free pages that no thread owns. By itself, mimalloc looks at the time only while it is in use.
+pub fn return_overdue() {
+    // Threads that mimalloc does not know yet cannot collect.
+    mi_thread_init();
+    mi_collect(true);
 }
