@@ -19,6 +19,7 @@ mod own_address;
 mod ports;
 mod purging;
 mod restore;
+mod senders;
 mod sessions;
 mod stuck_disk;
 mod template;

@@ -473,6 +473,3 @@ impl Drop for Serve {
         self.client.shared.client_ended(&self.client);
     }
 }
-
-#[cfg(test)]
-mod tests;
