@@ -4,6 +4,8 @@
 //! grow by 32 times, which leaves room for caches and noise. Quadratic work would grow by 256
 //! times.
 
+#[expect(dead_code, reason = "the other tests use the rest")]
+#[path = "node/world.rs"]
 mod world;
 
 use grevy_node::{ClientId, NodeConfig};

@@ -1,0 +1,241 @@
+//! Limits on the memory that one client can make a server use.
+
+use crate::world::World;
+use grevy_node::{ClientId, CloseReason, NodeConfig};
+use grevy_proto::multi::{MultiOp, encode_multi};
+use grevy_proto::request::{Read, WatchOf};
+use grevy_proto::{Encode, ErrorCode, OpCode};
+
+/// Bytes of data of the znodes in these tests.
+const SIZE: usize = 10_000;
+
+fn world() -> World {
+    World::with(NodeConfig {
+        max_pending_requests: 5,
+        max_pending_bytes: 3 * SIZE,
+        output_limit: 3 * SIZE,
+        ..NodeConfig::default()
+    })
+}
+
+#[test]
+fn too_many_unanswered_requests_end_the_reading() {
+    let mut world = world();
+    let (client, _) = world.connect();
+    for number in 0..5 {
+        assert!(world.is_receptive(client), "{number}");
+        world.create(client, "/a", 0);
+    }
+    assert!(!world.is_receptive(client));
+    world.sync();
+    assert!(world.is_receptive(client));
+}
+
+#[test]
+fn too_many_bytes_of_unanswered_requests_end_the_reading() {
+    let mut world = world();
+    let (client, _) = world.connect();
+    world.create(client, "/a", 0);
+    for number in 0..3 {
+        assert!(world.is_receptive(client), "{number}");
+        world.set(client, "/a", &[0; SIZE]);
+    }
+    assert!(!world.is_receptive(client));
+    world.sync();
+    assert!(world.is_receptive(client));
+    // A read that waits for a write counts as well.
+    world.delete(client, "/a");
+    let long = format!("/{}", "x".repeat(3 * SIZE));
+    world.read(client, OpCode::Exists, &long, false);
+    assert!(!world.is_receptive(client));
+    world.sync();
+    assert!(world.is_receptive(client));
+}
+
+struct MultiRead(usize);
+
+impl Encode for MultiRead {
+    fn encode(&self, out: &mut Vec<u8>) {
+        let read = MultiOp::Read(
+            OpCode::GetData,
+            Read {
+                path: "/a".into(),
+                watch: false,
+            },
+        );
+        encode_multi(&vec![read; self.0], out);
+    }
+}
+
+#[test]
+fn a_multi_read_cannot_ask_for_more_than_is_held_for_a_client() {
+    let mut world = world();
+    let (client, _) = world.connect();
+    world.create(client, "/a", 0);
+    world.set(client, "/a", &[0; SIZE]);
+    world.sync();
+    world.frames(client);
+    for (count, err) in [(3, ErrorCode::Ok), (4, ErrorCode::MarshallingError)] {
+        world.send(client, OpCode::MultiRead, &MultiRead(count));
+        let frames = world.frames(client);
+        assert_eq!(frames.len(), 1);
+        assert_eq!(frames[0].err, err);
+        assert_eq!(frames[0].body.is_empty(), err != ErrorCode::Ok);
+    }
+}
+
+#[test]
+fn a_multi_read_has_a_result_for_each_read_however_many_there_are() {
+    let mut world = World::new();
+    let (client, _) = world.connect();
+    world.create(client, "/a", 0);
+    world.sync();
+    world.frames(client);
+    let mut answer = |count| {
+        world.send(client, OpCode::MultiRead, &MultiRead(count));
+        world.frames(client).remove(0).body
+    };
+    let (end, one) = (answer(0), answer(1));
+    let result = one.strip_suffix(&end[..]).expect("the end of the list");
+    assert!(!result.is_empty());
+    for count in [2, 63, 64, 65, 128, 129] {
+        assert_eq!(answer(count), [result.repeat(count), end.clone()].concat());
+    }
+}
+
+#[test]
+fn a_client_cannot_watch_any_number_of_very_long_paths() {
+    let mut world = World::new();
+    let (client, _) = world.connect();
+    for number in 0..16 {
+        assert_eq!(world.closing(client), None);
+        let path = format!("/{number:02}{}", "x".repeat(1 << 20));
+        world.read(client, OpCode::Exists, &path, true);
+        world.take_output(client);
+    }
+    assert_eq!(world.closing(client), Some(CloseReason::LongWatches));
+}
+
+/// Creates a client that may have `SIZE` bytes of output, and `/a` with one byte less.
+fn reader() -> (World, ClientId) {
+    let mut world = World::with(NodeConfig {
+        output_high_water: SIZE,
+        output_limit: 5 * SIZE,
+        ..NodeConfig::default()
+    });
+    let (client, _) = world.connect();
+    world.create(client, "/a", 0);
+    world.create(client, "/small", 0);
+    world.set(client, "/a", &[0; SIZE - 1]);
+    world.sync();
+    world.take_output(client);
+    (world, client)
+}
+
+#[test]
+fn no_more_reads_are_taken_behind_a_write_than_there_is_room_for() {
+    let (mut world, client) = reader();
+    world.set(client, "/small", b"");
+    for _ in 0..20 {
+        assert!(world.is_receptive(client));
+        world.read(client, OpCode::GetData, "/small", false);
+    }
+    world.read(client, OpCode::GetData, "/a", false);
+    assert!(!world.is_receptive(client));
+    world.sync();
+    assert_eq!(world.frames(client).len(), 22);
+    assert!(world.is_receptive(client));
+    // The client may read what it is about to write.
+    world.set(client, "/small", &[0; SIZE / 2]);
+    for _ in 0..2 {
+        assert!(world.is_receptive(client));
+        world.read(client, OpCode::GetData, "/small", false);
+    }
+    assert!(!world.is_receptive(client));
+}
+
+/// Otherwise, clients that do not read could keep the writes of others waiting.
+#[test]
+fn reads_that_wait_for_room_do_not_count_as_under_way() {
+    let (mut world, client) = reader();
+    world.set(client, "/small", b"");
+    let write = world.bytes_under_way(client);
+    assert!(write > 0);
+    for _ in 0..3 {
+        world.read(client, OpCode::GetData, "/a", false);
+    }
+    assert_eq!(world.bytes_under_way(client), write);
+    world.sync();
+    assert!(!world.is_receptive(client), "a read waits");
+    assert_eq!(world.bytes_under_way(client), 0);
+}
+
+/// Has another client make the data longer while the reads wait for a write.
+fn ask_for_more_than_expected(world: &mut World, client: ClientId, reads: usize) {
+    let (other, _) = world.connect();
+    world.set(other, "/small", &[0; SIZE]);
+    world.set(client, "/a", b"");
+    for _ in 0..reads {
+        world.read(client, OpCode::GetData, "/small", false);
+    }
+}
+
+#[test]
+fn reads_without_room_wait_until_the_client_has_read() {
+    let (mut world, client) = reader();
+    ask_for_more_than_expected(&mut world, client, 20);
+    world.sync();
+    assert_eq!(world.frames(client).len(), 2);
+    for _ in 1..20 {
+        assert!(!world.is_receptive(client));
+        world.answer_waiting(client);
+        let frames = world.frames(client);
+        assert_eq!(frames.len(), 1);
+        assert!(frames[0].body.len() > SIZE);
+    }
+    assert!(world.is_receptive(client));
+}
+
+#[test]
+fn reads_before_a_submitted_write_are_answered_without_room() {
+    for (reads, is_cut_off) in [(5, false), (7, true)] {
+        let (mut world, client) = reader();
+        ask_for_more_than_expected(&mut world, client, reads);
+        world.set(client, "/small", b"");
+        world.sync();
+        let closing = world.closing(client);
+        let limited = matches!(closing, Some(CloseReason::OutputLimit(_)));
+        assert_eq!(limited, is_cut_off, "{reads}: {closing:?}");
+        if !is_cut_off {
+            let frames = world.frames(client);
+            let long = frames.iter().filter(|frame| frame.body.len() > SIZE);
+            assert_eq!((frames.len(), long.count()), (reads + 2, reads));
+        }
+    }
+}
+
+#[test]
+fn events_cut_off_a_client_that_does_not_read_them_but_none_that_reads_an_answer() {
+    let (mut world, client) = reader();
+    let (writer, _) = world.connect();
+    let watch = WatchOf {
+        path: "/small".into(),
+        kind: 0,
+    };
+    world.send(client, OpCode::AddWatch, &watch);
+    // Twice what events may take.
+    world.send(client, OpCode::MultiRead, &MultiRead(5));
+    world.send(client, OpCode::MultiRead, &MultiRead(5));
+    for _ in 0..10 {
+        world.set(writer, "/small", b"");
+        world.sync();
+    }
+    assert_eq!(world.closing(client), None);
+    assert_eq!(world.frames(client).len(), 3 + 10);
+    for _ in 0..5 * SIZE / 30 {
+        world.set(writer, "/small", b"");
+    }
+    world.sync();
+    let closing = world.closing(client);
+    assert!(matches!(closing, Some(CloseReason::OutputLimit(_))));
+}

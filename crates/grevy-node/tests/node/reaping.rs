@@ -1,0 +1,60 @@
+//! Containers that have lost their last child are deleted, some at a time.
+
+use crate::world::World;
+use grevy_node::NodeConfig;
+use grevy_proto::request::Create;
+use grevy_proto::{Acl, OpCode};
+use std::time::Duration;
+
+const CONTAINERS: usize = 100;
+
+fn containers(world: &World) -> usize {
+    world.tree.containers(0).count()
+}
+
+/// A server with containers, all but the first of which have lost a child.
+fn with_containers(config: NodeConfig) -> World {
+    let mut world = World::with(config);
+    let (client, _) = world.connect_for(Duration::from_secs(40));
+    for number in 0..CONTAINERS {
+        let path = format!("/{number:03}");
+        let container = Create {
+            path: path.as_str().into(),
+            data: None,
+            acl: vec![Acl::OPEN],
+            flags: 4,
+        };
+        world.send(client, OpCode::CreateContainer, &container);
+        let child = format!("{path}/child");
+        world.create(client, &child, 0);
+        if number > 0 {
+            world.delete(client, &child);
+        }
+    }
+    world.sync();
+    assert_eq!(containers(&world), CONTAINERS);
+    world
+}
+
+#[test]
+fn abandoned_containers_are_deleted_in_several_calls() {
+    let mut world = with_containers(NodeConfig::default());
+    world.expire(Duration::from_secs(60));
+    world.sync();
+    assert!((2..CONTAINERS).contains(&containers(&world)));
+    world.advance(Duration::from_secs(1));
+    assert_eq!(containers(&world), 1, "one has a child");
+}
+
+#[test]
+fn no_more_containers_are_deleted_in_a_minute_than_allowed() {
+    let config = NodeConfig {
+        reap_per_minute: 15,
+        ..NodeConfig::default()
+    };
+    let mut world = with_containers(config);
+    for deleted in [15, 30, 45] {
+        world.advance(Duration::from_secs(61));
+        assert_eq!(containers(&world), CONTAINERS - deleted);
+    }
+}

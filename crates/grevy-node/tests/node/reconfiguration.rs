@@ -1,0 +1,271 @@
+//! Reconfigurations: the roles that they give to servers, and the changes that are refused.
+
+use crate::cluster::Cluster;
+use grevy_node::ClientId;
+use grevy_proto::request::{Nullable, Reconfig};
+use grevy_proto::txn::{SetDataTxn, Txn};
+use grevy_proto::{Encode, ErrorCode, OpCode, Xid};
+use grevy_zab::{EnsembleMembers, Part};
+use std::time::Duration;
+
+const SECONDS: Duration = Duration::from_secs(30);
+
+/// Starts three voters and an observer. Returns the leader and a client of it.
+fn serving(seed: u64, several_addresses: bool) -> (Cluster, usize, ClientId) {
+    let mut cluster = Cluster::new(3, 1, seed);
+    cluster.reconfig = true;
+    cluster.configure(|config| {
+        config.prepare.reconfig = true;
+        config.prepare.skip_acl = true;
+        config.several_addresses = several_addresses;
+    });
+    cluster.start_all();
+    cluster.run_until("all serve", SECONDS, |c| (0..4).all(|at| c.serves(at)));
+    let leader = cluster.leader().unwrap();
+    let client = cluster.connect(leader);
+    cluster.run_until("a session", SECONDS, |c| {
+        c.session(leader, client).is_some()
+    });
+    (cluster, leader, client)
+}
+
+fn join(cluster: &mut Cluster, leader: usize, client: ClientId, joining: &str) -> Xid {
+    change(cluster, leader, client, Some(joining), None)
+}
+
+fn leave(cluster: &mut Cluster, leader: usize, client: ClientId, leaving: &str) -> Xid {
+    change(cluster, leader, client, None, Some(leaving))
+}
+
+fn change(
+    cluster: &mut Cluster,
+    leader: usize,
+    client: ClientId,
+    joining: Option<&str>,
+    leaving: Option<&str>,
+) -> Xid {
+    let reconfig = Reconfig {
+        joining: Nullable(joining.map(Into::into)),
+        leaving: Nullable(leaving.map(Into::into)),
+        members: Nullable(None),
+        config_id: -1,
+    };
+    cluster.request(leader, client, OpCode::Reconfig, &reconfig.to_bytes())
+}
+
+#[test]
+fn an_observer_takes_up_the_role_that_a_configuration_gives_it() {
+    for seed in 1..20 {
+        let (mut cluster, leader, client) = serving(seed, false);
+        for role in ["participant", "observer"] {
+            let joining = format!("server.4=host4:2888:3888:{role};2181");
+            join(&mut cluster, leader, client, &joining);
+            cluster.run_until("it has another role", SECONDS, |c| {
+                match (role, c.part(3)) {
+                    ("participant", Some(Part::Following { .. }))
+                    | ("observer", Some(Part::Observing { .. })) => c.serves(3),
+                    _ => false,
+                }
+            });
+            assert_eq!(cluster.leader(), Some(leader));
+        }
+        cluster.check_agreement();
+    }
+}
+
+/// A lone voter, and two observers that only their own files know. These wait in a way that lets a
+/// reconfiguration count on their votes, as Java servers do. They go on to do so after the leader
+/// was away.
+#[test]
+fn an_unlisted_server_can_be_given_a_vote_that_is_needed() {
+    for seed in 1..20 {
+        let mut cluster = Cluster::new(1, 2, seed);
+        cluster.reconfig = true;
+        cluster.configure(|config| {
+            config.prepare.reconfig = true;
+            config.prepare.skip_acl = true;
+        });
+        let line = |id: usize, role: &str| format!("server.{id}=host{id}:2888:3888:{role};2181");
+        for at in 0..3 {
+            let mut own = line(1, "participant");
+            if at > 0 {
+                own = format!("{own}\n{}", line(at + 1, "observer"));
+            }
+            let own = EnsembleMembers::parse(&own).unwrap();
+            cluster.own_members.insert(at, own);
+        }
+        cluster.start_all();
+        let wait = |c: &Cluster| {
+            (0..3).all(|at| c.serves(at))
+                && (1..3).all(|at| matches!(c.part(at), Some(Part::Following { .. })))
+        };
+        cluster.run_until("two wait", SECONDS, wait);
+        cluster.kill(0);
+        cluster.run_for(Duration::from_secs(1));
+        cluster.start(0);
+        cluster.run_until("they wait again", SECONDS, wait);
+        let client = cluster.connect(0);
+        cluster.run_until("a session", SECONDS, |c| c.session(0, client).is_some());
+        let joining = format!("{},{}", line(2, "participant"), line(3, "participant"));
+        let asked = join(&mut cluster, 0, client, &joining);
+        cluster.run_for(Duration::from_secs(2));
+        assert_eq!(cluster.replies(0, client), [(asked, ErrorCode::Ok)]);
+        cluster.run_until("all serve", SECONDS, |c| (0..3).all(|at| c.serves(at)));
+        cluster.check_agreement();
+    }
+}
+
+/// Two voters, of which one loses its vote in some way and gets it back, at once or later. Its
+/// acknowledgement is needed for that.
+#[test]
+fn a_vote_that_was_lost_can_be_given_back() {
+    for seed in 1..20 {
+        for (is_removed, waits) in [(true, false), (true, true), (false, false), (false, true)] {
+            let mut cluster = Cluster::new(2, 0, seed);
+            cluster.reconfig = true;
+            cluster.configure(|config| {
+                config.prepare.reconfig = true;
+                config.prepare.skip_acl = true;
+                config.may_shrink_to_one = true;
+            });
+            cluster.start_all();
+            cluster.run_until("both serve", SECONDS, |c| (0..2).all(|at| c.serves(at)));
+            let leader = cluster.leader().unwrap();
+            let other = 1 - leader;
+            let id = other + 1;
+            let line = |role: &str| format!("server.{id}=host{id}:2888:3888:{role};2181");
+            let votes = |told: Option<String>| {
+                let voter = format!("server.{id}=host{id}:2888:3888:participant");
+                told.map(|told| told.contains(&voter))
+            };
+            let client = cluster.connect(leader);
+            cluster.run_until("a session", SECONDS, |c| {
+                c.session(leader, client).is_some()
+            });
+            let gone = match is_removed {
+                true => leave(&mut cluster, leader, client, &id.to_string()),
+                false => join(&mut cluster, leader, client, &line("observer")),
+            };
+            cluster.run_until("that is committed", SECONDS, |c| {
+                votes(c.told_members(leader)) == Some(false)
+            });
+            if waits {
+                cluster.run_until("it has another role", SECONDS, |c| match c.part(other) {
+                    Some(Part::Observing { .. }) => c.serves(other) && !is_removed,
+                    Some(Part::Following { .. }) => c.serves(other) && is_removed,
+                    _ => false,
+                });
+            }
+            let back = join(&mut cluster, leader, client, &line("participant"));
+            cluster.run_until("it votes", SECONDS, |c| {
+                c.serves(other)
+                    && votes(c.told_members(leader)) == Some(true)
+                    && c.last_zxid(other) == c.last_zxid(leader)
+                    && matches!(c.part(other), Some(Part::Following { .. }))
+            });
+            assert_eq!(
+                cluster.replies(leader, client),
+                [(gone, ErrorCode::Ok), (back, ErrorCode::Ok)],
+                "seed {seed}, removed: {is_removed}, later: {waits}"
+            );
+            cluster.check_agreement();
+        }
+    }
+}
+
+/// The files may be older: they could not be written, or not before a crash. Removed servers have
+/// acknowledged the change and must not go on as before, because the others may serve without them.
+#[test]
+fn a_configuration_in_the_log_counts_though_the_files_are_older() {
+    for seed in 1..20 {
+        let mut cluster = Cluster::new(5, 0, seed);
+        cluster.reconfig = true;
+        cluster.configure(|config| {
+            config.prepare.reconfig = true;
+            config.prepare.skip_acl = true;
+        });
+        let line = |id: usize| format!("server.{id}=host{id}:2888:3888:participant;2181");
+        let lines = |ids: &[usize]| ids.iter().map(|id| line(*id)).collect::<Vec<_>>();
+        let old = lines(&[1, 2, 3]).join("\n");
+        let old = EnsembleMembers::parse(&old).unwrap();
+        let old = old.with_version(0x1_0000_0000);
+        for at in 0..5 {
+            let own = match at {
+                0..3 => old.clone(),
+                // To be added.
+                _ => EnsembleMembers::parse(&lines(&[1, 2, 3, at + 1]).join("\n")).unwrap(),
+            };
+            cluster.own_members.insert(at, own);
+        }
+        cluster.start_all();
+        cluster.run_until("all serve", SECONDS, |c| (0..5).all(|at| c.serves(at)));
+        let leader = cluster.leader().unwrap();
+        let client = cluster.connect(leader);
+        cluster.run_until("a session", SECONDS, |c| {
+            c.session(leader, client).is_some()
+        });
+        let reconfig = Reconfig {
+            joining: Nullable(None),
+            leaving: Nullable(None),
+            members: Nullable(Some(lines(&[3, 4, 5]).join(",").into())),
+            config_id: -1,
+        };
+        cluster.request(leader, client, OpCode::Reconfig, &reconfig.to_bytes());
+        let is_new = |told: Option<String>| told.is_some_and(|told| !told.contains("server.1="));
+        cluster.run_until("all have it", SECONDS, |c| {
+            (0..5).all(|at| is_new(c.told_members(at)))
+        });
+        for at in 0..5 {
+            cluster.kill(at);
+            cluster.own_members.insert(at, old.clone());
+        }
+        cluster.start(0);
+        cluster.start(1);
+        cluster.run_for(SECONDS);
+        assert_eq!(cluster.leader(), None, "seed {seed}");
+        (2..5).for_each(|at| cluster.start(at));
+        cluster.run_until("all serve again", SECONDS, |c| {
+            (0..5).all(|at| c.serves(at) && is_new(c.told_members(at)))
+        });
+        assert!(cluster.leader() >= Some(2));
+        cluster.check_agreement();
+    }
+}
+
+/// A server that skipped it would go on counting the servers of the configuration before.
+#[test]
+fn an_unreadable_configuration_is_not_skipped() {
+    let (mut cluster, leader, _) = serving(1, false);
+    let follower = (leader + 1) % 3;
+    cluster.run_until("it has all", SECONDS, |c| {
+        c.last_zxid(follower) == c.last_zxid(leader)
+    });
+    let zxid = cluster.last_zxid(follower).next();
+    let txn = Txn::SetData(SetDataTxn {
+        path: "/zookeeper/config".into(),
+        data: Some(b"server.one=here".into()),
+        version: -1,
+        reconfig: true,
+    });
+    cluster.forge_proposal(leader, follower, zxid, &txn);
+    cluster.run_until("it gives up", SECONDS, |c| !c.serves(follower));
+    cluster.run_until("it serves again", SECONDS, |c| c.serves(follower));
+    let notes = cluster.notes().join("\n");
+    let why =
+        format!("transaction {zxid} of the leader cannot be accepted: server.one: has no number");
+    assert!(notes.contains(&why), "{notes}");
+    cluster.check_agreement();
+}
+
+#[test]
+fn several_addresses_are_for_those_who_have_enabled_them() {
+    let joining = "server.4=host4:2888:3888:observer|other4:2888:3888:observer;2181";
+    for (enabled, expected) in [(false, ErrorCode::BadArguments), (true, ErrorCode::Ok)] {
+        let (mut cluster, leader, client) = serving(1, enabled);
+        let asked = join(&mut cluster, leader, client, joining);
+        cluster.run_for(Duration::from_secs(1));
+        assert_eq!(cluster.replies(leader, client), [(asked, expected)]);
+        let told = cluster.told_members(3).unwrap_or_default();
+        assert_eq!(told.contains("other4"), enabled, "{told}");
+    }
+}
