@@ -50,4 +50,7 @@ fn a_few_bytes_for_a_large_buffer_count_as_progress() {
     let before = now();
     client.stream.write_all(&long[10..20]).expect("it is taken");
     server.wait_until(|| !stands_still(before), "the bytes count as progress");
+    // The end of the connection would have freed the buffer, too.
+    client.stream.write_all(&long[20..]).expect("it is taken");
+    client.receive();
 }
