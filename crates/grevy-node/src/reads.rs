@@ -414,10 +414,8 @@ fn multi_read<W>(
         for read in reads.by_ref().take(AT_ONCE) {
             group.push(read?);
         }
-        if !view.tree.is_small() {
-            let paths = group.iter().map(|(_, read)| read.path.as_bytes());
-            view.tree.warm(paths);
-        }
+        let paths = group.iter().map(|(_, read)| read.path.as_bytes());
+        view.tree.warm(paths);
         for (op, read) in &group {
             // A short request can name a long znode many times.
             if caller.output.len() - start > view.config.output_limit {

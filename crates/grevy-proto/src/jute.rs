@@ -238,7 +238,7 @@ impl Encode for [u8] {
             out.reserve(self.len() + BEHIND);
         }
         put_len(self.len(), out);
-        // Most strings are short names and paths. `memcpy` of musl takes longer for one than all other work on it.
+        // Most strings are short names and paths. With `memcpy` of musl, a list of children took twice the time.
         match self.len() {
             4..8 => put_ends::<4>(self, out),
             8..16 => put_ends::<8>(self, out),

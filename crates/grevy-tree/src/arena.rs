@@ -433,7 +433,7 @@ impl Arena {
     }
 }
 
-/// Compares two names. Calling `memcmp` for short ones took a tenth of the time of a pipelined read.
+/// Compares two names. Calling `memcmp` for short ones took a twentieth of the time of a pipelined read.
 #[inline]
 fn are_equal(one: &[u8], other: &[u8]) -> bool {
     fn ends<const N: usize>(bytes: &[u8]) -> (Option<&[u8; N]>, Option<&[u8; N]>) {

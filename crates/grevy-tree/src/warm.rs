@@ -7,18 +7,11 @@ use crate::tree::Tree;
 
 /// Number of znodes that are asked for together.
 pub(crate) const AT_ONCE: usize = 32;
-/// Fewer znodes than this take up about a megabyte.
-const SMALL: usize = 4096;
 
 impl Tree {
     /// Loads the znodes at these paths, which need not be well-formed. Only affects speed.
     pub fn warm<'a>(&self, paths: impl Iterator<Item = &'a [u8]>) {
         self.in_groups(paths, |hashes| self.warm_hashes(hashes.iter().copied()));
-    }
-
-    /// Whether the processor's cache is likely to hold all znodes, so that [`Tree::warm`] only takes time.
-    pub fn is_small(&self) -> bool {
-        self.arena.len() < SMALL
     }
 
     /// Calls `warm` with the hashes of up to [`AT_ONCE`] paths at a time.
