@@ -1,9 +1,10 @@
 //! The rows about ensembles of three servers.
 
+mod join;
 mod loss;
 
 use super::{Bench, throughput};
-use crate::client::{Client, first_read};
+use crate::client::Client;
 use crate::clock::{self, SECOND};
 use crate::failure::{Failure, Result};
 use crate::load::closed::{self, Closed};
@@ -111,9 +112,12 @@ const KILL: &str = "ens-kill";
 const HANDOVER: &str = "ens-handover";
 const FREEZE: &str = "ens-freeze";
 const JOIN: &str = "ens-join";
+const JOINING: &str = "ens-joining";
+
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The other rows, with descriptions.
-const OTHERS: [(&str, &str); 5] = [
+const OTHERS: [(&str, &str); 6] = [
     (RATE, "setData through a follower at a fixed rate"),
     (
         KILL,
@@ -130,6 +134,10 @@ const OTHERS: [(&str, &str); 5] = [
     (
         JOIN,
         "an empty server joins an ensemble with a million znodes",
+    ),
+    (
+        JOINING,
+        "setData at the leader at a fixed rate, while an empty server joins",
     ),
 ];
 
@@ -192,7 +200,12 @@ pub fn run(bench: &mut Bench<'_>, names: &[&'static str], kinds: &[Kind]) {
     }
     for &kind in &servers {
         if has(JOIN) {
-            bench.attempt(JOIN, kind, |bench| join(bench, kind));
+            bench.attempt(JOIN, kind, |bench| join::idle(bench, kind, JOIN));
+        }
+        if has(JOINING) {
+            bench.attempt(JOINING, kind, |bench| {
+                join::under_load(bench, kind, JOINING)
+            });
         }
     }
 }
@@ -292,34 +305,6 @@ fn rate(bench: &mut Bench<'_>, kind: Kind, ensemble: &Ensemble, follower: usize)
         );
     }
     Ok(())
-}
-
-/// Time limit for a new server to get all data.
-const JOIN_PATIENCE: Duration = Duration::from_secs(300);
-const PATIENCE: Duration = Duration::from_secs(60);
-
-fn join(bench: &mut Bench<'_>, kind: Kind) -> Result<()> {
-    let mut ensemble = Ensemble::new(bench.launcher, kind, "join")?;
-    ensemble.start(0)?;
-    ensemble.start(1)?;
-    ensemble.await_serving(&[0, 1])?;
-    let count = bench.settings.millions * 1_000_000;
-    let target = ensemble.target(ensemble.leader()?);
-    keys::make_directories(&mut Client::connect(target.address, PATIENCE)?, count)?;
-    closed::fill(&target, count)?;
-    bench.wait_until_idle();
-    ensemble.start(2)?;
-    let (address, started) = (ensemble.target(2).address, ensemble.started(2)?);
-    let last = keys::key(count - 1);
-    let look = Duration::from_millis(5);
-    let read = first_read(address, &last, look, JOIN_PATIENCE, || {
-        ensemble.started(2).map(drop)
-    })?;
-    let seconds = (read - started) as f64 / SECOND as f64;
-    bench
-        .report
-        .add(kind, JOIN, Figure::lower("first read", "s"), seconds);
-    ensemble.remove()
 }
 
 #[cfg(test)]

@@ -188,6 +188,16 @@ impl Ensemble {
         self.start(member)
     }
 
+    /// Stops a server and deletes its snapshots and logs.
+    pub fn empty(&mut self, member: usize) -> Result<()> {
+        let one = &mut self.members[member];
+        if let Some(child) = one.child.take() {
+            child.stop()?;
+            std::fs::remove_dir_all(one.home.data.join("version-2"))?;
+        }
+        Ok(())
+    }
+
     /// Stops all servers and deletes their data.
     pub fn remove(self) -> Result<()> {
         for member in self.members {
