@@ -10,6 +10,8 @@ use std::collections::VecDeque;
 
 /// Mean delays of calm links, in µs.
 const CALM: [u64; 2] = [200, 200];
+/// The widest window of a link, in bytes.
+const WIDEST: usize = 64 << 10;
 
 /// Number of a link, never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -67,7 +69,7 @@ impl LinkStyle {
         Self {
             delay: [mean, back],
             cut: [Cut::Whole, Cut::Pieces, Cut::Bytes][random.weighted(&[6, 5, 1])],
-            window: *random.pick(&[64 << 10, 64 << 10, 4 << 10, 700]),
+            window: *random.pick(&[WIDEST, WIDEST, 4 << 10, 700]),
         }
     }
 }
@@ -83,7 +85,7 @@ impl LinkStyle {
         Self {
             delay: [mean, back],
             cut: [Cut::Whole, Cut::Pieces, Cut::Bytes][random.weighted(&[8, 4, 1])],
-            window: *random.pick(&[64 << 10, 64 << 10, 4 << 10]),
+            window: *random.pick(&[WIDEST, WIDEST, 4 << 10]),
         }
     }
 }
@@ -139,6 +141,8 @@ pub struct Network {
     links: Vec<Link>,
     random: Random,
     calm: bool,
+    /// Whether links between servers have the widest window.
+    wide: bool,
 }
 
 impl Network {
@@ -148,6 +152,7 @@ impl Network {
             links: Vec::new(),
             random,
             calm: false,
+            wide: false,
         }
     }
 
@@ -159,6 +164,12 @@ impl Network {
         }
     }
 
+    /// Gives new links between servers the widest window. They keep their delays, but even the slowest
+    /// one then carries the clients' writes.
+    pub fn widen(&mut self) {
+        self.wide = true;
+    }
+
     /// Opens a link from a client.
     pub fn open(&mut self, now: Time) -> LinkId {
         self.open_like(now, LinkStyle::draw)
@@ -166,7 +177,11 @@ impl Network {
 
     /// Opens a link from one server to another.
     pub fn open_between_servers(&mut self, now: Time) -> LinkId {
-        self.open_like(now, LinkStyle::draw_between_servers)
+        let link = self.open_like(now, LinkStyle::draw_between_servers);
+        if self.wide {
+            self.links[link.0].style.window = WIDEST;
+        }
+        link
     }
 
     fn open_like(&mut self, now: Time, style: fn(&mut Random) -> LinkStyle) -> LinkId {

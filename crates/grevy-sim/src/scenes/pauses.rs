@@ -74,6 +74,7 @@ pub fn counter_runs_out(seed: u64) -> Outcome {
         ensemble.last_counter = 300;
     }
     play(options, |world| {
+        world.ctx.network.widen();
         world.run_for(Duration::from_secs(12));
         judge(world, &[]);
         world.end();
