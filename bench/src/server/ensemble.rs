@@ -83,6 +83,14 @@ impl Ensemble {
         Ok(Ensemble { members })
     }
 
+    /// Has the servers take snapshots only for each other, from their next start on.
+    pub fn without_routine_snapshots(mut self) -> Self {
+        for member in &mut self.members {
+            member.home.set_snap_count(i32::MAX as u64);
+        }
+        self
+    }
+
     /// Starts one server, without waiting until it serves clients.
     pub fn start(&mut self, member: usize) -> Result<()> {
         let one = &mut self.members[member];

@@ -34,7 +34,8 @@ const OUTSIDE: [Figure; 3] = [
 
 /// Measures the time to the new server's first answer in an idle ensemble.
 pub fn idle(bench: &mut Bench<'_>, kind: Kind, row: &'static str) -> Result<()> {
-    let (mut ensemble, count) = filled_pair(bench, kind)?;
+    let mut ensemble = Ensemble::new(bench.launcher, kind, row)?;
+    let count = fill_pair(bench, &mut ensemble)?;
     bench.wait_until_idle();
     ensemble.start(NEW)?;
     let (address, started) = (ensemble.target(NEW).address, ensemble.started(NEW)?);
@@ -45,7 +46,9 @@ pub fn idle(bench: &mut Bench<'_>, kind: Kind, row: &'static str) -> Result<()> 
 
 /// Measures sets at the leader while a server joins, for equally long after the join, and at the floor.
 pub fn under_load(bench: &mut Bench<'_>, kind: Kind, row: &'static str) -> Result<()> {
-    let (mut ensemble, count) = filled_pair(bench, kind)?;
+    // Three servers would write snapshots to one disk all the time. `million-snapshot` measures those.
+    let mut ensemble = Ensemble::new(bench.launcher, kind, row)?.without_routine_snapshots();
+    let count = fill_pair(bench, &mut ensemble)?;
     let leader = ensemble.target(ensemble.leader()?);
     let rate = bench.settings.rate;
     let sets = || Stream {
@@ -76,9 +79,8 @@ pub fn under_load(bench: &mut Bench<'_>, kind: Kind, row: &'static str) -> Resul
     ensemble.remove()
 }
 
-/// Starts the two other servers and fills them. Also returns the number of their znodes.
-fn filled_pair(bench: &Bench<'_>, kind: Kind) -> Result<(Ensemble, u64)> {
-    let mut ensemble = Ensemble::new(bench.launcher, kind, "join")?;
+/// Starts the two other servers and fills them. Returns the number of their znodes.
+fn fill_pair(bench: &Bench<'_>, ensemble: &mut Ensemble) -> Result<u64> {
     let pair = ensemble.others(NEW);
     for &member in &pair {
         ensemble.start(member)?;
@@ -88,7 +90,7 @@ fn filled_pair(bench: &Bench<'_>, kind: Kind) -> Result<(Ensemble, u64)> {
     let target = ensemble.target(ensemble.leader()?);
     keys::make_directories(&mut Client::connect(target.address, PATIENCE)?, count)?;
     closed::fill(&target, count)?;
-    Ok((ensemble, count))
+    Ok(count)
 }
 
 /// Starts the new server, and runs `sets` until its first answer. Also returns the time of the join, in ns.
