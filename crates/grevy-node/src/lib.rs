@@ -38,6 +38,7 @@ mod restoring;
 mod service;
 mod sessions;
 mod shell;
+mod snapshots;
 mod stopping;
 mod storage;
 pub mod tally;

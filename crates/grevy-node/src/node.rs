@@ -149,13 +149,15 @@ pub struct Node {
     /// Syncs of this leader's own clients so far.
     pub(crate) syncs: u64,
     pub(crate) reaper: Reaper,
-    txns_until_snapshot: u64,
+    pub(crate) txns_until_snapshot: u64,
     pub(crate) bytes_until_snapshot: u64,
     /// Encoding buffer; empty between two uses.
     pub(crate) encoded: Vec<u8>,
-    snapshot_running: bool,
+    pub(crate) snapshot_running: bool,
+    /// Whether the running snapshot was only due, and nobody has asked for it.
+    pub(crate) snapshot_is_routine: bool,
     /// The last transaction of the log before which a snapshot is due to be taken.
-    snapshot_at: Option<Zxid>,
+    pub(crate) snapshot_at: Option<Zxid>,
     /// Progress of a snapshot that learners wait for.
     pub(crate) snapshot_for_learners: ForLearners,
     pub(crate) digests: DigestLog,
@@ -167,7 +169,7 @@ pub struct Node {
     pub(crate) digests_agreed: bool,
     /// The epoch whose leader's digest was compared last.
     pub(crate) compared: Epoch,
-    random: u64,
+    pub(crate) random: u64,
     /// The configurations that were last reported.
     pub(crate) configured: Option<Memberships>,
     pub(crate) outputs: VecDeque<Output>,
@@ -272,6 +274,7 @@ impl Node {
             bytes_until_snapshot: 0,
             encoded: Vec::new(),
             snapshot_running: false,
+            snapshot_is_routine: false,
             snapshot_at: None,
             snapshot_for_learners: ForLearners::No,
             digests: DigestLog::default(),
@@ -449,88 +452,6 @@ impl Node {
             )
         });
         self.outputs.push_back(Output::Service(Service::Closed));
-    }
-
-    /// Reports the end of the requested snapshot. `written`: it did not fail.
-    pub fn snapshot_done(&mut self, now: Now, written: bool) {
-        self.snapshot_running = false;
-        if self.snapshot_for_learners == ForLearners::Running {
-            self.snapshot_for_learners = ForLearners::No;
-            self.peer.snapshot_ready(now.time, written);
-            self.follow_up(now);
-        }
-    }
-
-    /// Whether learners wait for the snapshot that is being written, or for the next one.
-    pub fn learners_wait_for_snapshot(&self) -> bool {
-        self.snapshot_for_learners != ForLearners::No
-    }
-
-    /// Begins a snapshot, unless one is being written. Returns whether it began.
-    pub fn take_snapshot(&mut self, tree: &mut Tree) -> bool {
-        if self.snapshot_running {
-            return false;
-        }
-        self.snapshot_running = true;
-        self.snapshot_at = None;
-        self.draw_snapshot_thresholds();
-        let info = tree.start_snapshot();
-        self.outputs.push_back(Output::Snapshot(info));
-        // Learners need a snapshot of everything committed: they may have more than an older one
-        // (P26).
-        let is_recent = info.zxid >= self.peer.committed();
-        if self.snapshot_for_learners == ForLearners::Wanted && is_recent {
-            self.snapshot_for_learners = ForLearners::Running;
-            self.peer.snapshot_started(info.zxid);
-        }
-        true
-    }
-
-    /// Has a snapshot taken of everything that is queued by now, because files were deleted.
-    pub fn files_lost(&mut self, tree: &mut Tree) {
-        self.txns_until_snapshot = 0;
-        self.count_towards_snapshot(tree);
-    }
-
-    /// Whether a snapshot for learners can begin.
-    pub(crate) fn owes_snapshot(&self) -> bool {
-        self.snapshot_for_learners == ForLearners::Wanted && !self.snapshot_running
-    }
-
-    pub(crate) fn count_towards_snapshot(&mut self, tree: &mut Tree) {
-        self.txns_until_snapshot = self.txns_until_snapshot.saturating_sub(1);
-        let is_due = self.txns_until_snapshot == 0 || self.bytes_until_snapshot == 0;
-        if is_due && self.snapshot_at.is_none() && !self.snapshot_running {
-            // The snapshot will be of the state before a log file. People copy the newest snapshot and
-            // log alone, or delete all older ones.
-            if self.queued > self.applied {
-                self.outputs.push_back(Output::Roll);
-            }
-            self.snapshot_at = Some(self.queued);
-        }
-        if self.snapshot_at.is_some_and(|end| end <= self.applied) {
-            self.take_snapshot(tree);
-        }
-    }
-
-    /// Draws the next thresholds: between half of `snapCount` and all of it, and likewise for the
-    /// size. So the servers of an ensemble do not take their snapshots together. Source:
-    /// `SyncRequestProcessor.resetSnapshotStats`.
-    fn draw_snapshot_thresholds(&mut self) {
-        self.txns_until_snapshot = self.draw(self.config.snap_count);
-        self.bytes_until_snapshot = match self.config.snap_size {
-            Some(limit) => self.draw(limit),
-            None => u64::MAX,
-        };
-    }
-
-    /// Draws a number from half of `limit` to all of it (xorshift).
-    fn draw(&mut self, limit: u64) -> u64 {
-        self.random ^= self.random << 13;
-        self.random ^= self.random >> 7;
-        self.random ^= self.random << 17;
-        let half = (limit / 2).max(1);
-        half + self.random % half
     }
 }
 

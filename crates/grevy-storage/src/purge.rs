@@ -58,6 +58,22 @@ impl Order {
     }
 }
 
+/// A limit for the superseded snapshots that [`Order::until`] spares. Their logs stay in any case.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Spared {
+    /// Number of the newest ones that stay.
+    pub(crate) most: usize,
+    /// Snapshots from this zxid on are being read, and stay as well.
+    pub(crate) read_from: Option<Zxid>,
+}
+
+impl Spared {
+    const ALL: Self = Self {
+        most: usize::MAX,
+        read_from: None,
+    };
+}
+
 /// Keeps the newest `keep` whole snapshots and every log with transactions after the oldest of
 /// them. Snapshots are removed first, and the oldest files of each kind first. So every snapshot
 /// that is left has an unbroken log after it. `before` is called with each file before its removal;
@@ -79,11 +95,13 @@ pub(crate) fn purge_own(
     disk: &dyn Disk,
     dirs: &Dirs,
     order: Order,
+    spared: Spared,
     read_back: &mut ReadBack,
 ) -> Result<Purged, DiskError> {
     let before = &mut |_: &Path| true;
     let mut purge = Purge::new(disk, dirs, order, before)?;
     purge.is_own = true;
+    purge.spared = spared;
     purge.run(read_back)
 }
 
@@ -101,7 +119,7 @@ pub fn purge_stopped(disk: &dyn Disk, dirs: &Dirs, order: Order) -> Result<Purge
             Err(error) => return Err(error),
         }
     }
-    purge_own(disk, dirs, order, &mut ReadBack::default())
+    purge_own(disk, dirs, order, Spared::ALL, &mut ReadBack::default())
 }
 
 /// Snapshots that were read to their end. They never change.
@@ -156,6 +174,7 @@ struct Purge<'a> {
     snapshots: PathBuf,
     logs: PathBuf,
     order: Order,
+    spared: Spared,
     before: &'a mut dyn FnMut(&Path) -> bool,
     /// Whether a server purges its own directories.
     is_own: bool,
@@ -185,6 +204,7 @@ impl<'a> Purge<'a> {
             snapshots,
             logs,
             order,
+            spared: Spared::ALL,
             before,
             is_own: false,
             purged: Purged::default(),
@@ -201,7 +221,11 @@ impl<'a> Purge<'a> {
         };
         self.purged.needed_from = Some(oldest);
         let from = oldest.min(self.order.until);
-        for candidate in candidates.iter().rev().filter(|c| c.zxid < from) {
+        let superseded = candidates.iter().filter(|c| c.named && c.zxid < oldest);
+        let first_too_many = superseded.map(|c| c.zxid).nth(self.spared.most);
+        let read_from = self.spared.read_from.unwrap_or(oldest);
+        let goes = |zxid| zxid < from || (Some(zxid) <= first_too_many && zxid < read_from);
+        for candidate in candidates.iter().rev().filter(|c| goes(c.zxid)) {
             if self.may_go(candidate.zxid) && self.is_snapshot(candidate, read_back)? {
                 let path = self.snapshots.join(&candidate.name);
                 self.remove(path)?;

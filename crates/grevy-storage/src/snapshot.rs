@@ -7,6 +7,7 @@
 mod body;
 mod candidate;
 mod compression;
+mod growing;
 mod reader;
 mod snappy;
 mod source;
@@ -24,4 +25,5 @@ pub(crate) use candidate::{
     Inspected, Looks, claims_too_much, glance, inspect, inspect_slowly, is_named_right, is_sealed,
     looks, newest_change, recognise,
 };
+pub(crate) use growing::Growth;
 pub(crate) use writer::is_leftover;

@@ -1,16 +1,16 @@
 //! The directories of one server, opened.
 
-use crate::disk::{DirWatch, Disk, DiskError, DiskOp, Place};
+use crate::disk::{DirWatch, Disk, DiskError, DiskOp, OpenMode, Place};
 use crate::epochs::Epochs;
 use crate::held::Held;
 use crate::log::{self, Entries, Log, LogError, LogOptions, Part, Resume, TruncateError};
 use crate::names::{self, Name};
-use crate::purge::{self, Order, Purged, ReadBack};
+use crate::purge::{self, Order, Purged, ReadBack, Spared};
 use crate::readers::Readers;
 use crate::recovery::{self, Note, Recover, Recovered, Recovery, RecoveryError, Rejected};
 use crate::snapshot::{
-    self, BodyParser, Candidate, Compression, Fed, SealedSnapshot, SnapshotError, SnapshotFile,
-    SnapshotWriter,
+    self, BodyParser, Candidate, Compression, Fed, Growth, SealedSnapshot, SnapshotError,
+    SnapshotFile, SnapshotWriter,
 };
 use crate::{apart, incomplete, inherited, waived};
 use grevy_proto::{Epoch, Zxid};
@@ -121,6 +121,16 @@ pub struct Store {
     /// Number of purges that somebody waits for.
     urgent_purges: Arc<AtomicUsize>,
     held: Arc<Mutex<Vec<Held>>>,
+    /// The snapshot of this server's own that was begun last.
+    begun: Arc<Mutex<Option<Begun>>>,
+}
+
+/// A snapshot that may still be under way.
+struct Begun {
+    zxid: Zxid,
+    /// Its name until it is durable.
+    path: PathBuf,
+    growth: Arc<Growth>,
 }
 
 /// Result of [`Store::open`]; each part may go to a thread of its own.
@@ -162,6 +172,7 @@ impl Store {
             read_back: Arc::new(Mutex::new(ReadBack::new(Arc::clone(&urgent_purges)))),
             urgent_purges,
             held: Arc::new(Mutex::new(held)),
+            begun: Arc::default(),
         };
         let (log, epochs, mut recovered) = store.recover(visitor)?;
         if let recovery::Start::History {
@@ -276,7 +287,12 @@ impl Store {
         compression: Compression,
     ) -> Result<SnapshotWriter, DiskError> {
         let dir = self.dirs.snapshots();
-        SnapshotWriter::begin(self.disk.clone(), &dir, zxid, compression)
+        // The lock keeps readers from taking the new file for an earlier one of the same zxid.
+        let mut begun = self.begun();
+        let writer = SnapshotWriter::begin(self.disk.clone(), &dir, zxid, compression)?;
+        let (path, growth) = writer.growing();
+        *begun = Some(Begun { zxid, path, growth });
+        Ok(writer)
     }
 
     /// Begins a snapshot that comes from the leader (SNAP). `number` must differ between all that
@@ -311,18 +327,40 @@ impl Store {
             let missing = DiskError::new(DiskOp::Open, &path, cause);
             return Err(SnapshotError::Disk(missing));
         };
-        let mut parser = BodyParser::new(max_item);
         let path = dir.join(&found.name);
-        snapshot::read(&*self.disk, &path, found.compression, &mut |chunk| {
-            let fed = parser.feed(chunk, &mut |_| Ok(()))?;
-            let body = match fed {
-                Fed::More => chunk,
-                Fed::Done(used) => chunk.get(..used).unwrap_or(chunk),
-            };
-            sink(body)?;
-            Ok(fed)
-        })?;
-        Ok(())
+        let sink = &mut only_the_body(max_item, sink);
+        snapshot::read(&*self.disk, &path, found.compression, sink).map(drop)
+    }
+
+    /// Like [`read_snapshot`](Self::read_snapshot), but another thread may still be writing the
+    /// snapshot. Waits for that thread whenever it is behind, and fails if it gives up.
+    pub fn follow_snapshot(
+        &self,
+        zxid: Zxid,
+        max_item: usize,
+        sink: &mut dyn FnMut(&[u8]) -> Result<(), Rejected>,
+    ) -> Result<(), SnapshotError> {
+        let _reading = self.readers.begin(zxid);
+        let begun = self.begun();
+        let growing = begun.as_ref().filter(|begun| begun.zxid == zxid);
+        let growing = growing.filter(|begun| !begun.growth.is_given_up());
+        let opened = growing.map(|Begun { path, growth, .. }| {
+            let file = self.disk.open(path, OpenMode::Read)?;
+            Ok::<_, DiskError>((file, path.clone(), growth.clone()))
+        });
+        drop(begun);
+        match opened {
+            Some(Ok((file, path, growth))) => {
+                growth.read(&*file, &path, &mut only_the_body(max_item, sink))
+            }
+            Some(Err(error)) if !error.is_not_found() => Err(SnapshotError::Disk(error)),
+            // The snapshot has its final name by now, or is gone.
+            _ => self.read_snapshot(zxid, max_item, sink),
+        }
+    }
+
+    fn begun(&self) -> MutexGuard<'_, Option<Begun>> {
+        self.begun.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the transactions after `after` up to `until`, for a learner whose history ends at
@@ -517,16 +555,29 @@ impl Store {
 
     /// Removes the files that `order` allows and nobody reads. Removes nothing before a snapshot of
     /// this server's own has been read back and found whole. Each snapshot is read back once.
-    pub fn purge_by(&self, mut order: Order) -> Result<Purged, DiskError> {
-        let read = self.readers.lowest();
-        order.until = read.map_or(order.until, |from| from.min(order.until));
+    pub fn purge_by(&self, order: Order) -> Result<Purged, DiskError> {
+        self.purge_sparing(order, usize::MAX)
+    }
+
+    /// Like [`purge_by`](Self::purge_by), but [`Order::until`] spares only the newest `most` of the
+    /// superseded snapshots. It still spares all logs.
+    pub fn purge_sparing(&self, mut order: Order, most: usize) -> Result<Purged, DiskError> {
+        let read_from = self.readers.lowest();
+        let spared = Spared { most, read_from };
+        order.until = read_from.map_or(order.until, |from| from.min(order.until));
         // A patient purge that is under way hurries then.
         let urgent = usize::from(!order.is_patient);
         self.urgent_purges.fetch_add(urgent, Ordering::Relaxed);
         if !order.is_patient {
             self.disk.free_removed();
         }
-        let purged = purge::purge_own(&*self.disk, &self.dirs, order, &mut self.read_back());
+        let purged = purge::purge_own(
+            &*self.disk,
+            &self.dirs,
+            order,
+            spared,
+            &mut self.read_back(),
+        );
         self.urgent_purges.fetch_sub(urgent, Ordering::Relaxed);
         purged
     }
@@ -709,5 +760,21 @@ pub(crate) fn list_or_nothing(disk: &dyn Disk, dir: &Path) -> Result<Vec<String>
     match disk.list(dir) {
         Err(error) if error.is_not_found() => Ok(Vec::new()),
         other => other,
+    }
+}
+
+/// Finds the end of a snapshot's body, and hands everything before it to `sink`.
+fn only_the_body(
+    max_item: usize,
+    sink: &mut dyn FnMut(&[u8]) -> Result<(), Rejected>,
+) -> impl FnMut(&[u8]) -> Result<Fed, Rejected> {
+    let mut parser = BodyParser::new(max_item);
+    move |chunk| {
+        let fed = parser.feed(chunk, &mut |_| Ok(()))?;
+        sink(match fed {
+            Fed::More => chunk,
+            Fed::Done(used) => chunk.get(..used).unwrap_or(chunk),
+        })?;
+        Ok(fed)
     }
 }

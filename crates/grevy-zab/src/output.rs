@@ -50,8 +50,9 @@ pub enum Output {
         /// The packet.
         packet: Packet,
     },
-    /// Send the body of the snapshot at exactly `zxid`, then its signature. The snapshot's file
-    /// exists when this task is given.
+    /// Send the body of the snapshot at exactly `zxid`, then its signature. The snapshot is
+    /// whole by now, or was reported as [readable](crate::Peer::snapshot_readable). If it is never
+    /// finished, close the connection.
     SendSnapshot {
         /// The connection.
         link: LinkId,

@@ -80,8 +80,17 @@ impl Reports for Driver {
         self.with_node(|node, _| node.files_lost(&mut self.tree.write()));
     }
 
+    fn snapshot_readable(&self) {
+        let now = self.clock.now();
+        self.with_node(|node, _| node.snapshot_readable(now));
+    }
+
     fn is_snapshot_urgent(&self) -> bool {
-        self.with_node(|node, _| node.learners_wait_for_snapshot())
+        self.with_node(|node, _| node.is_snapshot_urgent())
+    }
+
+    fn is_snapshot_superseded(&self) -> bool {
+        self.with_node(|node, _| node.is_snapshot_superseded())
     }
 
     fn storage_failed(&self, why: String) {

@@ -43,8 +43,14 @@ pub trait Reports: Send + Sync {
     fn snapshot_done(&self, written: bool);
     /// Somebody has deleted files. The node orders a snapshot of everything.
     fn files_lost(&self);
-    /// Returns whether other servers wait for a snapshot of this one.
+    /// The snapshot that the node ordered has a file, which others may read while it grows.
+    fn snapshot_readable(&self) {}
+    /// Returns whether the snapshot should be finished soon, even if clients notice.
     fn is_snapshot_urgent(&self) -> bool;
+    /// Returns whether the snapshot may be given up, because other servers wait for a newer one.
+    fn is_snapshot_superseded(&self) -> bool {
+        false
+    }
     /// Nothing can be written any more.
     fn storage_failed(&self, why: String);
     /// Returns which history this is and who must agree on it.

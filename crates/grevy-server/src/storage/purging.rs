@@ -16,6 +16,8 @@ use tracing::{error, info, warn};
 const GRACE: Duration = Duration::from_secs(5);
 /// Slowest speed at which such a program copies, in bytes a second.
 const COPIED_PER_SECOND: u64 = 20 << 20;
+/// Bytes of superseded snapshots that may stay for such programs, however many snapshots these are.
+const SPARED_BYTES: u64 = 1 << 30;
 
 /// When purging is tried again after it failed, if no snapshot comes before.
 const RETRY: Duration = Duration::from_secs(30);
@@ -62,11 +64,27 @@ pub async fn run(shared: Arc<Shared>, every: Duration) {
 fn purge(shared: &Shared, until: Zxid) -> Result<Purged, DiskError> {
     replaced::keep_in_bounds(&shared.config.storage);
     let is_tight = lacks_room(shared);
-    shared.store.purge_by(Order {
+    let order = Order {
         is_tight,
         is_patient: !is_tight,
         ..order(&shared.config.storage, until)
-    })
+    };
+    let most = most_spared(order.keep, newest_len(shared));
+    shared.store.purge_sparing(order, most)
+}
+
+/// Returns how many superseded snapshots of `len` bytes may stay for programs that copy them. Large
+/// snapshots are written faster than they are copied, and would fill the disk.
+fn most_spared(retained: usize, len: u64) -> usize {
+    let fitting = SPARED_BYTES.checked_div(len).unwrap_or(u64::MAX);
+    retained.max(usize::try_from(fitting).unwrap_or(usize::MAX))
+}
+
+/// Returns the size of the newest snapshot in bytes; 0 if there is none.
+fn newest_len(shared: &Shared) -> u64 {
+    let newest = shared.snapshots.outcome().newest;
+    let found = newest.and_then(|newest| newest.path.metadata().ok());
+    found.map_or(0, |metadata| metadata.len())
 }
 
 /// Whether the last snapshot failed, and the disk has no room for another one like the newest.
@@ -117,10 +135,8 @@ pub fn make_room(
 
 /// Estimates how long copying all needed files takes.
 fn grace(shared: &Shared) -> Duration {
-    let newest = shared.snapshots.outcome().newest;
-    let len = newest.and_then(|newest| newest.path.metadata().ok());
-    let len = len.map_or(0, |metadata| metadata.len());
-    let all = len.saturating_mul(u64::from(shared.config.storage.retained_snapshots));
+    let retained = u64::from(shared.config.storage.retained_snapshots);
+    let all = newest_len(shared).saturating_mul(retained);
     GRACE + Duration::from_secs(all / COPIED_PER_SECOND)
 }
 
@@ -193,6 +209,13 @@ impl Needless {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn many_small_snapshots_are_spared_and_few_large_ones() {
+        let spared = [1 << 10, 100 << 20, 2 << 30].map(|len| most_spared(3, len));
+        assert_eq!(spared, [1 << 20, 10, 3]);
+        assert_eq!(most_spared(5, 2 << 30), 5);
+    }
 
     #[test]
     fn files_stay_for_a_while_after_they_were_needed() {

@@ -1,13 +1,13 @@
 //! Writes snapshots while the server serves. Slices of the tree are so short that no request
 //! notices them, and no lock is held while the disk works. The log has the disk in between, unless
-//! another server waits for the snapshot.
+//! the snapshot is urgent.
 
 use crate::storage::options;
 use crate::storage::shared::Shared;
 use crate::storage::snapshot_board::Written;
 use grevy_storage::DiskError;
 use grevy_storage::pace::{PIECE, Pace};
-use grevy_storage::snapshot::SnapshotFile;
+use grevy_storage::snapshot::{SnapshotFile, SnapshotWriter};
 use grevy_tree::SnapshotInfo;
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
@@ -18,6 +18,17 @@ use tracing::{error, info};
 const SLICE: usize = 256;
 /// Pause after a slice, as a multiple of the time that the slice took.
 const REST: u32 = 4;
+/// The same pause in an urgent snapshot.
+const URGENT_REST: u32 = 1;
+
+/// The end of a snapshot that has not failed.
+enum Ended {
+    Written(SnapshotFile),
+    /// The server stops, needs the room, or is about to replace its state.
+    GivenUp,
+    /// Other servers wait for a newer snapshot, which begins next.
+    Superseded,
+}
 
 /// Starts snapshots; the thread behind it writes one at a time.
 #[derive(Debug)]
@@ -60,9 +71,9 @@ impl Snapshotter {
 fn snapshot(shared: &Shared, info: SnapshotInfo) -> bool {
     let start = Instant::now();
     let result = write(shared, info);
-    let written = matches!(result, Ok(Some(_)));
+    let written = matches!(result, Ok(Ended::Written(_)));
     match result {
-        Ok(Some(file)) => {
+        Ok(Ended::Written(file)) => {
             let took = start.elapsed();
             info!(
                 "wrote {} ({} znodes, {} bytes) in {} ms",
@@ -78,7 +89,11 @@ fn snapshot(shared: &Shared, info: SnapshotInfo) -> bool {
                 wall_ms: shared.clock.now().wall_ms,
             });
         }
-        Ok(None) => {
+        Ok(Ended::Superseded) => {
+            let zxid = info.zxid;
+            info!("gave up the snapshot of {zxid}, because another server waits for a newer one");
+        }
+        Ok(Ended::GivenUp) => {
             let why = match shared.is_stopping() {
                 true => "the server stops",
                 false => "the log needs the space, or the leader's data replaces this server's",
@@ -96,32 +111,26 @@ fn snapshot(shared: &Shared, info: SnapshotInfo) -> bool {
     written
 }
 
-/// Returns `None` if it gives up, because the server stops or the state is about to be replaced.
-fn write(shared: &Shared, info: SnapshotInfo) -> Result<Option<SnapshotFile>, DiskError> {
+fn write(shared: &Shared, info: SnapshotInfo) -> Result<Ended, DiskError> {
     // While this lock is held, the history is not rewritten.
     let _writing = shared.snapshot_lock.lock();
     let mut writer = shared
         .store
         .snapshot(info.zxid, options::compression(&shared.config))?;
+    shared.node.snapshot_readable();
     let mut pace = Pace::default();
+    let mut rest = REST;
     let mut bytes = Vec::with_capacity(PIECE + (64 << 10));
     loop {
-        let more = {
-            let mut tree = shared.tree.write();
-            if !tree.is_taking_snapshot() {
-                drop(tree);
-                writer.abort()?;
-                return Ok(None);
-            }
-            let start = Instant::now();
-            let more = tree.snapshot_slice(SLICE, &mut bytes);
-            let took = start.elapsed();
-            drop(tree);
-            std::thread::sleep(took * REST);
-            more
+        let Some(more) = slice(shared, &mut bytes, rest) else {
+            return writer.abort().map(|()| Ended::GivenUp);
         };
         if bytes.len() >= PIECE || !more {
+            if more && shared.node.is_snapshot_superseded() {
+                return give_up(shared, writer).map(|()| Ended::Superseded);
+            }
             if shared.node.is_snapshot_urgent() {
+                rest = URGENT_REST;
                 pace.hurry();
                 writer.hurry();
             }
@@ -137,12 +146,30 @@ fn write(shared: &Shared, info: SnapshotInfo) -> Result<Option<SnapshotFile>, Di
         }
         if !more {
             let trailers = options::trailers(&shared.config.storage, info.zxid, info.digest);
-            return writer.finish(trailers).map(Some);
+            return writer.finish(trailers).map(Ended::Written);
         }
         if shared.is_stopping() {
-            shared.tree.write().abandon_snapshot();
-            writer.abort()?;
-            return Ok(None);
+            return give_up(shared, writer).map(|()| Ended::GivenUp);
         }
     }
+}
+
+/// Appends a slice of the tree to `bytes`, and pauses for `rest` times as long. Returns whether more
+/// will come; `None` if somebody else has given the snapshot up.
+fn slice(shared: &Shared, bytes: &mut Vec<u8>, rest: u32) -> Option<bool> {
+    let mut tree = shared.tree.write();
+    if !tree.is_taking_snapshot() {
+        return None;
+    }
+    let start = Instant::now();
+    let more = tree.snapshot_slice(SLICE, bytes);
+    let took = start.elapsed();
+    drop(tree);
+    std::thread::sleep(took * rest);
+    Some(more)
+}
+
+fn give_up(shared: &Shared, writer: SnapshotWriter) -> Result<(), DiskError> {
+    shared.tree.write().abandon_snapshot();
+    writer.abort()
 }

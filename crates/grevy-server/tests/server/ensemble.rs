@@ -258,6 +258,62 @@ fn long_transactions_reach_all_servers() {
     assert_eq!(ensemble.client(third).get("/b"), ErrorCode::Ok);
 }
 
+/// Starts an ensemble whose servers have a gate each, and takes the data of one that does not lead.
+/// Also returns the leader, its gate, and the stopped server.
+fn with_an_emptied_server(name: &str, lines: &str) -> (Ensemble, usize, Arc<Gate>, usize) {
+    let mut ensemble = Ensemble::prepare(name, lines);
+    let gates: [Arc<Gate>; 3] = Default::default();
+    (1..=3).for_each(|id| ensemble.start_on(id, Arc::new(Gated(gates[id - 1].clone()))));
+    (1..=3).for_each(|id| ensemble.wait(id));
+    let (leader, other) = ensemble.roles();
+    ensemble.stop(other);
+    fs::remove_dir_all(ensemble.data(other)).expect("it is removed");
+    (ensemble, leader, gates[leader - 1].clone(), other)
+}
+
+/// A large snapshot may take longer than `initLimit`. Under load, a learner that comes again needs a
+/// newer one each time.
+#[test]
+fn a_server_joins_before_the_leader_has_finished_its_snapshot() {
+    let (mut ensemble, leader, gate, other) = with_an_emptied_server("unfinished", "");
+    ensemble.client(leader).create("/node", b"x", 0);
+    gate.shut_for_snapshots();
+    ensemble.start(other);
+    ensemble.wait(other);
+    ensemble.compare(other, leader);
+    let server = ensemble.get(leader);
+    server.wait_until(|| gate.has_held(), "the snapshot is held up");
+    gate.set(false);
+}
+
+#[test]
+fn a_snapshot_that_nobody_has_asked_for_makes_way_for_a_learner() {
+    let lines = "snapCount=40\n";
+    let (mut ensemble, leader, gate, other) = with_an_emptied_server("superseded", lines);
+    let mut client = ensemble.client(leader);
+    gate.shut_for_snapshots();
+    // Each of these znodes is a piece of the snapshot, and the disk holds up the first one.
+    for n in 0..5 {
+        client.create(&format!("/large-{n}"), &vec![7; 500_000], 0);
+    }
+    for _ in 0..40 {
+        client.set("/large-0", &vec![8; 500_000]);
+    }
+    ensemble.start(other);
+    let server = ensemble.get(leader);
+    let driver = &server.parts.driver;
+    let is_superseded = || driver.look_at_node(|node| node.is_snapshot_superseded());
+    server.wait_until(|| gate.has_held() && is_superseded(), "the learner waits");
+    let tries = || server.parts.storage.snapshots.outcome().tries;
+    let before = tries();
+    gate.set(false);
+    ensemble.wait(other);
+    ensemble.compare(other, leader);
+    server.wait_until(|| tries() > before, "the learner's snapshot is written");
+    assert_eq!(tries(), before + 1);
+    assert_eq!(server.parts.storage.snapshots.outcome().error, None);
+}
+
 #[test]
 fn lost_data_comes_back_as_a_snapshot() {
     let mut ensemble = Ensemble::new("lost", "");

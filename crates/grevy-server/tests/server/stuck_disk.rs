@@ -48,6 +48,12 @@ impl Gate {
         *self.is_shut.lock().expect("nobody panics") = Some(is_log);
     }
 
+    /// Holds up the syncs of snapshots, and no others.
+    pub fn shut_for_snapshots(&self) {
+        let is_unfinished = |path: &Path| path.to_string_lossy().contains("grevy.snapshot.");
+        *self.is_shut.lock().expect("nobody panics") = Some(is_unfinished);
+    }
+
     /// Whether a sync has been held up.
     pub fn has_held(&self) -> bool {
         self.has_held.load(Ordering::Relaxed)

@@ -25,6 +25,8 @@ pub struct QuorumLink {
     pub(super) other: usize,
     unread: Vec<u8>,
     unsent: Vec<u8>,
+    /// A snapshot that is sent next but is still being written, and the packets behind it.
+    awaited: Option<(Zxid, Vec<u8>)>,
     timeout: Option<Duration>,
     /// Time when something was last received, on this server's clock.
     heard: Time,
@@ -46,6 +48,7 @@ impl QuorumLink {
             other,
             unread: Vec::new(),
             unsent: Vec::new(),
+            awaited: None,
             timeout: None,
             heard: now,
             hanging_up: false,
@@ -146,7 +149,10 @@ impl Server {
             end.other,
             line(packet)
         );
-        packet.encode(&mut end.unsent);
+        packet.encode(match &mut end.awaited {
+            Some((_, behind)) => behind,
+            None => &mut end.unsent,
+        });
         let other = end.other;
         p25::sends(ctx, self.index, &self.disk, packet);
         p27::sends(ctx, self.index, &self.disk, packet);
@@ -185,22 +191,48 @@ impl Server {
         }
     }
 
-    /// Sends a snapshot's body after the queued packets.
+    /// Sends a snapshot's body after the queued packets. The simulator has no thread that could wait
+    /// for a growing file, so it sends nothing before the snapshot's end.
     pub(super) fn send_snapshot(&mut self, ctx: &mut Context, link: grevy_zab::LinkId, zxid: Zxid) {
         let Some(run) = &mut self.run else { return };
         let Some(end) = run.quorum.get_mut(&link_of(link)) else {
             return;
         };
+        match run.snapshots.writes(zxid) {
+            true => end.awaited = Some((zxid, Vec::new())),
+            false => self.send_whole_snapshot(ctx, link_of(link), zxid, &[]),
+        }
+    }
+
+    /// Goes on with the links that wait for the end of a snapshot. Breaks them unless it is `written`.
+    pub(super) fn send_awaited_snapshots(&mut self, ctx: &mut Context, written: bool) {
+        let Some(run) = &mut self.run else { return };
+        let links = run.quorum.iter_mut();
+        let awaited = links.filter_map(|(link, end)| Some((*link, end.awaited.take()?)));
+        for (link, (zxid, behind)) in awaited.collect::<Vec<_>>() {
+            match written {
+                true => self.send_whole_snapshot(ctx, link, zxid, &behind),
+                false => ctx.reset(link),
+            }
+        }
+    }
+
+    fn send_whole_snapshot(&mut self, ctx: &mut Context, link: LinkId, zxid: Zxid, behind: &[u8]) {
+        let Some(run) = &mut self.run else { return };
+        let Some(end) = run.quorum.get_mut(&link) else {
+            return;
+        };
         let unsent = &mut end.unsent;
-        let read = run.store.read_snapshot(zxid, FIELD_LIMIT, &mut |chunk| {
+        let read = run.store.follow_snapshot(zxid, FIELD_LIMIT, &mut |chunk| {
             unsent.extend_from_slice(chunk);
             Ok(())
         });
         SNAPSHOT_SIGNATURE.encode(unsent);
+        unsent.extend_from_slice(behind);
         match read {
             Ok(()) => {
                 ctx.counts.did("snapshots sent");
-                self.quorum_flush(ctx, link_of(link));
+                self.quorum_flush(ctx, link);
             }
             Err(_) if self.power_is_off(ctx) => {}
             Err(error) => {
@@ -208,7 +240,7 @@ impl Server {
                     let what = format!("s{}: snapshot {zxid} cannot be sent: {error}", self.index);
                     ctx.history.violate("P26", what);
                 }
-                ctx.reset(link_of(link));
+                ctx.reset(link);
             }
         }
     }

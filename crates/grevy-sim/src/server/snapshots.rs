@@ -2,6 +2,7 @@
 
 use super::{Run, Server, Task};
 use crate::world::Context;
+use grevy_proto::Zxid;
 use grevy_storage::DiskError;
 use grevy_storage::snapshot::{SnapshotWriter, Trailers};
 use grevy_tree::SnapshotInfo;
@@ -22,6 +23,11 @@ struct Job {
 }
 
 impl SnapshotThread {
+    /// Whether the snapshot at `zxid` is being written.
+    pub(super) fn writes(&self, zxid: Zxid) -> bool {
+        self.job.as_ref().is_some_and(|job| job.info.zxid == zxid)
+    }
+
     /// Cancels all snapshots, because the tree is replaced. Returns their number.
     pub(super) fn forget(&mut self) -> usize {
         let jobs = usize::from(self.job.take().is_some());
@@ -33,9 +39,11 @@ impl SnapshotThread {
 
 /// Result of a step.
 enum Step {
+    /// The snapshot has a file.
+    Begun,
     More,
     Done,
-    /// The snapshot was given up, because the log needs the room on the disk.
+    /// The snapshot was given up, because the log needs the room on the disk, or learners a newer one.
     GivenUp,
 }
 
@@ -60,17 +68,20 @@ impl Server {
         let Some(run) = &mut self.run else { return };
         run.snapshots.scheduled = false;
         match step(run, ctx, flush) {
+            Ok(Some(Step::Begun)) => {
+                let now = self.now(ctx.schedule.now());
+                self.with_node(ctx, |node, _, _| node.snapshot_readable(now));
+                self.snapshot_later(ctx);
+            }
             Ok(Some(Step::More)) => self.snapshot_later(ctx),
             Ok(Some(Step::Done)) => {
                 ctx.counts.did("snapshots");
-                let now = self.now(ctx.schedule.now());
-                self.with_node(ctx, |node, _, _| node.snapshot_done(now, true));
+                self.end_snapshot(ctx, true);
                 self.snapshot_later(ctx);
             }
             Ok(Some(Step::GivenUp)) => {
                 ctx.counts.did("snapshots given up");
-                let now = self.now(ctx.schedule.now());
-                self.with_node(ctx, |node, _, _| node.snapshot_done(now, false));
+                self.end_snapshot(ctx, false);
                 self.snapshot_later(ctx);
             }
             Ok(None) => {}
@@ -87,10 +98,15 @@ impl Server {
                     let what = format!("a snapshot failed without a fault: {error}");
                     ctx.history.violate("P27", what);
                 }
-                let now = self.now(ctx.schedule.now());
-                self.with_node(ctx, |node, _, _| node.snapshot_done(now, false));
+                self.end_snapshot(ctx, false);
             }
         }
+    }
+
+    fn end_snapshot(&mut self, ctx: &mut Context, written: bool) {
+        self.send_awaited_snapshots(ctx, written);
+        let now = self.now(ctx.schedule.now());
+        self.with_node(ctx, |node, _, _| node.snapshot_done(now, written));
     }
 
     pub(super) fn purge(&mut self, ctx: &mut Context) {
@@ -116,20 +132,22 @@ impl Server {
 }
 
 /// Writes a slice of the current snapshot. Returns `None` if no snapshot is ordered.
-fn step(run: &mut Run, ctx: &Context, flush: usize) -> Result<Option<Step>, DiskError> {
-    let mut job = match run.snapshots.job.take() {
-        Some(job) => job,
-        None => {
-            let Some(info) = run.snapshots.orders.pop_front() else {
-                return Ok(None);
-            };
-            Job {
-                info,
-                writer: run.store.snapshot(info.zxid, ctx.options.compression)?,
-                bytes: Vec::new(),
-            }
-        }
+fn step(run: &mut Run, ctx: &mut Context, flush: usize) -> Result<Option<Step>, DiskError> {
+    let Some(mut job) = run.snapshots.job.take() else {
+        let Some(info) = run.snapshots.orders.pop_front() else {
+            return Ok(None);
+        };
+        run.snapshots.job = Some(Job {
+            info,
+            writer: run.store.snapshot(info.zxid, ctx.options.compression)?,
+            bytes: Vec::new(),
+        });
+        return Ok(Some(Step::Begun));
     };
+    if run.node.is_snapshot_superseded() {
+        ctx.counts.did("snapshots superseded");
+        run.tree.abandon_snapshot();
+    }
     if !run.tree.is_taking_snapshot() {
         job.writer.abort()?;
         return Ok(Some(Step::GivenUp));
@@ -150,7 +168,7 @@ fn step(run: &mut Run, ctx: &Context, flush: usize) -> Result<Option<Step>, Disk
 }
 
 /// Returns the trailers that the server writes by default.
-pub(super) fn trailers(digests: bool, zxid: grevy_proto::Zxid, digest: i64) -> Trailers {
+pub(super) fn trailers(digests: bool, zxid: Zxid, digest: i64) -> Trailers {
     match digests {
         false => Trailers::None,
         true => Trailers::All {

@@ -1,6 +1,7 @@
 //! Writes a snapshot.
 
 use super::Compression;
+use super::growing::{Growth, Reporter};
 use super::snappy::{self, BlockWriter};
 use super::trailer::{self, Trailers};
 use crate::disk::{Disk, DiskError, DiskOp, File, OpenMode};
@@ -39,6 +40,8 @@ pub struct SnapshotWriter {
     settled: u64,
     /// Bytes that it takes at a time.
     step: u64,
+    /// Tells those who read the file meanwhile how long it is.
+    reporter: Reporter,
 }
 
 /// A snapshot that is whole and durable, but has no final name yet.
@@ -143,6 +146,7 @@ impl SnapshotWriter {
             written: 0,
             settled: 0,
             step: CHUNK as u64,
+            reporter: Reporter::new(),
         };
         writer.write(&header::snapshot_header())?;
         Ok(writer)
@@ -179,6 +183,7 @@ impl SnapshotWriter {
         let ended = self.output.end();
         ended.map_err(|cause| DiskError::new(DiskOp::Write, &self.temporary, cause))?;
         self.write_out()?;
+        self.reporter.ended(self.written);
         self.file.sync()
     }
 
@@ -192,6 +197,11 @@ impl SnapshotWriter {
     /// Bytes of the file so far, compressed.
     pub fn bytes_written(&self) -> u64 {
         self.written
+    }
+
+    /// The unfinished file, and how far it is written.
+    pub(crate) fn growing(&self) -> (PathBuf, Arc<Growth>) {
+        (self.temporary.clone(), self.reporter.growth())
     }
 
     fn put(&mut self, content: &[u8]) -> Result<(), DiskError> {
@@ -214,6 +224,7 @@ impl SnapshotWriter {
         }
         self.written += bytes.len() as u64;
         bytes.clear();
+        self.reporter.grown(self.written);
         if self.written - self.settled >= self.step {
             self.file
                 .settle(self.settled, self.written - self.settled)?;

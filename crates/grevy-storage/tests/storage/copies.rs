@@ -724,6 +724,38 @@ fn files_are_not_purged_while_they_are_read() {
 }
 
 #[test]
+fn only_the_newest_superseded_snapshots_are_spared_with_all_logs() {
+    let (disk, mut opened) = begun();
+    let store = opened.store.clone();
+    for n in 1..=9 {
+        append(&mut opened.log, [z(0, n)]);
+        opened.log.roll().unwrap();
+        snapshot(&store, z(0, n)).unwrap();
+    }
+    let named = |kind: &str| {
+        let mut names = names(&disk);
+        names.retain(|name| name.starts_with(kind));
+        names
+    };
+    let snapshots_from = |first| (first..=9).map(|n| format!("snapshot.{n}"));
+    let logs = named("log.");
+    let order = Order {
+        until: z(0, 0),
+        ..Order::all_but(3)
+    };
+    let purge = &mut |_: &[u8]| {
+        store.purge_sparing(order, 2).unwrap();
+        Ok(())
+    };
+    // The body is none that a server wrote, so reading it ends with an error, at the first chunk.
+    let _ = store.read_snapshot(z(0, 3), 1 << 20, purge);
+    assert!(snapshots_from(3).eq(named("snapshot.")), "one is read");
+    store.purge_sparing(order, 2).unwrap();
+    assert!(snapshots_from(5).eq(named("snapshot.")));
+    assert_eq!(named("log."), logs);
+}
+
+#[test]
 fn snapshots_are_read_whatever_compression_their_names_tell() {
     let all = [Compression::None, Compression::Gzip, Compression::Snappy];
     for (real, named) in all

@@ -4,9 +4,10 @@ use crate::support::*;
 use grevy_proto::{Encode, Epoch, SessionId, Zxid};
 use grevy_storage::disk::OpenMode;
 use grevy_storage::log::{LogReader, Step};
-use grevy_storage::snapshot::{SnapshotError, Trailers};
+use grevy_storage::snapshot::{SnapshotError, SnapshotWriter, Trailers};
 use grevy_storage::testing::MemDisk;
 use grevy_storage::{Compression, Disk, Opened, Rejected};
+use std::sync::mpsc;
 
 /// Epoch 1 up to 6 and epoch 3 up to 3, in files of three; a snapshot at (1, 4), from which the
 /// log is kept if `purged`.
@@ -233,6 +234,82 @@ fn bodies() {
             "{compression:?}"
         );
     }
+}
+
+/// A body of 1.2 MB that hardly compresses: 100,000 sessions.
+fn long_body() -> Vec<u8> {
+    let mut body = 100_000i32.to_bytes();
+    for n in 1..=100_000i64 {
+        SessionId(n.wrapping_mul(0x2545_f491_4f6c_dd1d)).encode(&mut body);
+        4000i32.encode(&mut body);
+    }
+    0i32.encode(&mut body);
+    "/".encode(&mut body);
+    body
+}
+
+/// Follows a snapshot of [`long_body`]. The writer stops in the middle until the first bytes are read.
+/// Then `end` gets the writer and the rest of the body.
+fn follow_halfway(
+    compression: Compression,
+    end: impl FnOnce(SnapshotWriter, &[u8]),
+) -> Result<Vec<u8>, SnapshotError> {
+    let (_disk, opened) = begun();
+    let store = opened.store;
+    let body = long_body();
+    let (first, rest) = body.split_at(body.len() / 2);
+    let mut writer = store.snapshot(z(1, 9), compression).unwrap();
+    std::thread::scope(|scope| {
+        let (has_read, reads) = mpsc::channel();
+        let reader = scope.spawn(move || {
+            let mut read = Vec::new();
+            let followed = store.follow_snapshot(z(1, 9), 100, &mut |chunk| {
+                read.extend_from_slice(chunk);
+                has_read.send(()).unwrap();
+                Ok(())
+            });
+            followed.map(|()| read)
+        });
+        writer.write(first).unwrap();
+        reads.recv().expect("the first half is read");
+        end(writer, rest);
+        reader.join().unwrap()
+    })
+}
+
+#[test]
+fn a_snapshot_is_read_while_it_is_written() {
+    for compression in [Compression::None, Compression::Gzip, Compression::Snappy] {
+        let read = follow_halfway(compression, |mut writer, rest| {
+            writer.write(rest).unwrap();
+            writer.finish(Trailers::None).unwrap();
+        });
+        assert!(read.unwrap() == long_body(), "{compression:?}");
+    }
+}
+
+#[test]
+fn following_a_snapshot_fails_if_its_writer_gives_up() {
+    let aborted = follow_halfway(Compression::None, |writer, _| writer.abort().unwrap());
+    let dropped = follow_halfway(Compression::Gzip, |writer, _| drop(writer));
+    for read in [aborted, dropped] {
+        let error = read.map(drop).unwrap_err().to_string();
+        assert!(error.contains("given up before its end"), "{error}");
+    }
+}
+
+#[test]
+fn a_finished_snapshot_is_followed_although_a_second_attempt_was_given_up() {
+    let (_disk, Opened { store, .. }) = begun();
+    let mut writer = store.snapshot(z(1, 9), Compression::None).unwrap();
+    writer.write(&real_body()).unwrap();
+    writer.finish(Trailers::None).unwrap();
+    let follow = |zxid| store.follow_snapshot(zxid, 100, &mut |_| Ok(()));
+    follow(z(1, 9)).unwrap();
+    drop(store.snapshot(z(1, 9), Compression::None));
+    follow(z(1, 9)).unwrap();
+    let missing = follow(z(1, 8));
+    assert!(matches!(missing, Err(SnapshotError::Disk(error)) if error.is_not_found()));
 }
 
 /// Transactions from before a leader's snapshot may never have been in the server's present history

@@ -6,6 +6,7 @@
 //! by what it has merely written.
 
 mod broadcast;
+mod catch_up;
 mod claim;
 mod confirm;
 mod introduce;
@@ -68,6 +69,8 @@ pub(crate) struct Leader {
     checks_next: bool,
     /// Progress of a snapshot for learners.
     snapshot: Snapshotting,
+    /// When learners that catch up get more of the log.
+    next_slice: Option<Time>,
     /// The last reconfiguration that was committed.
     activates: Option<Zxid>,
     mode: Mode,
@@ -136,6 +139,7 @@ impl Leader {
             next_ping: now + common.ping_interval(),
             checks_next: false,
             snapshot: Snapshotting::No,
+            next_slice: None,
             activates: None,
             mode: Mode::Leads,
             successor: None,
@@ -166,6 +170,7 @@ impl Leader {
             next_ping: Time(0),
             checks_next: false,
             snapshot: Snapshotting::No,
+            next_slice: None,
             activates: None,
             mode: Mode::Alone,
             successor: None,
@@ -521,12 +526,15 @@ impl Leader {
             )));
         }
         self.try_promise(common, now);
+        self.send_slices(common, now);
         if now < self.next_ping {
             return Ok(());
         }
         self.next_ping = now + common.ping_interval();
         self.ping(common);
         self.drop_silent(common, now);
+        // Learners for which the history was kept may be gone.
+        self.pin_history(common);
         self.checks_next = !self.checks_next;
         if self.checks_next || self.phase < Phase::Broadcast || self.mode == Mode::Relays {
             return Ok(());
@@ -548,11 +556,12 @@ impl Leader {
     }
 
     pub fn next_timeout(&self) -> Option<Time> {
-        match (self.mode, self.phase) {
-            (Mode::Alone, _) => None,
-            (_, Phase::Broadcast) => Some(self.next_ping),
-            _ => Some(self.next_ping.min(self.deadline)),
-        }
+        let due = match (self.mode, self.phase) {
+            (Mode::Alone, _) => return None,
+            (_, Phase::Broadcast) => self.next_ping,
+            _ => self.next_ping.min(self.deadline),
+        };
+        Some(self.next_slice.map_or(due, |slice| slice.min(due)))
     }
 
     /// Closes connections of learners that take too long to acknowledge a transaction.

@@ -1,6 +1,7 @@
 //! The leader's view of one learner.
 
 use crate::common::Timing;
+use crate::history::LogEntry;
 use crate::peer::report::Traffic;
 use crate::time::Time;
 use alloc::collections::VecDeque;
@@ -21,8 +22,10 @@ pub(crate) enum Stage {
     Accepted { last: Zxid },
     /// It needs a snapshot of the state at `least` or later.
     WaitsForSnapshot { least: Zxid },
-    /// It needs transactions after `after`, which are in the log's files.
-    WaitsForLog { after: Zxid },
+    /// It needs transactions after `after`, which are in the log's files up to `until`.
+    WaitsForLog { after: Zxid, until: Zxid },
+    /// DIFF is sent. The transactions up to `until` are sent too, or wait in its backlog.
+    CatchesUp { until: Zxid },
     /// NEWLEADER is sent, and everything that belongs before and after it.
     Synchronising,
     /// It has acknowledged NEWLEADER.
@@ -50,6 +53,8 @@ pub(crate) struct Progress {
     /// Whether it takes restores.
     pub restores: bool,
     pub stage: Stage,
+    /// Committed transactions that are still to be sent, while it catches up.
+    pub backlog: VecDeque<LogEntry>,
     /// End of the history that comes before NEWLEADER.
     pub synced_to: Zxid,
     /// The last transaction that it says is durable.
@@ -77,6 +82,7 @@ impl Progress {
             acknowledges: false,
             restores: false,
             stage: Stage::Connected,
+            backlog: VecDeque::new(),
             synced_to: Zxid(-1),
             acked: Zxid(-1),
             transfer: None,
@@ -102,6 +108,11 @@ impl Progress {
         let changes = self.observer && self.acknowledges;
         self.observer &= !changes;
         changes
+    }
+
+    /// Whether it will get all later transactions one by one, and no snapshot of them.
+    pub fn gets_transactions(&self) -> bool {
+        self.is_registered() || matches!(self.stage, Stage::CatchesUp { .. })
     }
 
     /// Whether it is sent new transactions.

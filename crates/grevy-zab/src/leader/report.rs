@@ -84,6 +84,7 @@ fn reported(progress: &Progress) -> Reported {
         Stage::Accepted { .. }
         | Stage::WaitsForSnapshot { .. }
         | Stage::WaitsForLog { .. }
+        | Stage::CatchesUp { .. }
         | Stage::Synchronising => Reported::Synchronisation,
         Stage::Synchronised | Stage::Serving => Reported::Broadcast,
     }

@@ -9,12 +9,12 @@ use grevy_proto::restore::is_restore;
 use grevy_proto::{Epoch, Zxid};
 
 impl Leader {
-    /// Whether all learners that are sent new transactions take restores.
+    /// Whether all learners that will be sent the next transaction take restores.
     pub fn may_restore(&self) -> bool {
         let mut learners = self
             .links
             .values()
-            .filter(|learner| learner.is_registered());
+            .filter(|learner| learner.gets_transactions());
         learners.all(|learner| learner.restores)
     }
 
@@ -60,7 +60,8 @@ impl Leader {
         if !is_restore(entry) {
             return;
         }
-        let is_concerned = |learner: &super::Progress| learner.is_registered() && !learner.restores;
+        let is_concerned =
+            |learner: &super::Progress| learner.gets_transactions() && !learner.restores;
         let links = self.links.iter().filter(|(_, l)| is_concerned(l));
         let links: alloc::vec::Vec<LinkId> = links.map(|(link, _)| *link).collect();
         for link in links {

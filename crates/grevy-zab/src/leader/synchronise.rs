@@ -74,11 +74,7 @@ impl Leader {
                 common.send(link, Packet::Trunc(to));
                 self.send_history(common, now, link, to, &[]);
             }
-            Plan::Log { after } => {
-                self.set_stage(link, Stage::WaitsForLog { after });
-                let until = common.history.base();
-                common.output(Output::ReadLog { link, after, until });
-            }
+            Plan::Log { after } => self.order_log(common, link, after),
             Plan::Snapshot => self.order_snapshot(common, link),
         }
     }
@@ -106,14 +102,14 @@ impl Leader {
 
     /// The end of the history that a quorum agrees on, or will agree on once the leader is
     /// established.
-    fn agreed_end(&self, common: &Common) -> Zxid {
+    pub(super) fn agreed_end(&self, common: &Common) -> Zxid {
         match self.phase {
             Phase::Broadcast => common.history.committed(),
             _ => common.history.last(),
         }
     }
 
-    fn set_stage(&mut self, link: LinkId, stage: Stage) {
+    pub(super) fn set_stage(&mut self, link: LinkId, stage: Stage) {
         if let Some(progress) = self.links.get_mut(&link) {
             progress.stage = stage;
         }
@@ -132,12 +128,26 @@ impl Leader {
     }
 
     /// Notes that a snapshot of the state at `zxid` is being written. Keeps all later transactions
-    /// until it is done.
+    /// until it can be sent.
     pub fn snapshot_started(&mut self, common: &mut Common, zxid: Zxid) {
         if self.snapshot == Snapshotting::Ordered {
             self.snapshot = Snapshotting::Started(zxid);
-            common.history.pin(Some(zxid));
+            self.pin_history(common);
         }
+    }
+
+    /// Begins to send the snapshot while it is still being written. Learners for which it is too old
+    /// go on waiting.
+    pub fn snapshot_readable(&mut self, common: &mut Common, now: Time) {
+        let Snapshotting::Started(zxid) = self.snapshot else {
+            return;
+        };
+        for (link, least) in self.waiting_for_snapshot(common) {
+            if zxid >= least {
+                self.send_snapshot(common, now, link, zxid);
+            }
+        }
+        self.pin_history(common);
     }
 
     /// Handles the end of the snapshot. `written`: it is durable.
@@ -146,67 +156,45 @@ impl Leader {
             return;
         };
         self.snapshot = Snapshotting::No;
+        for (link, least) in self.waiting_for_snapshot(common) {
+            match written {
+                true if zxid < least => self.order_snapshot(common, link),
+                true => self.send_snapshot(common, now, link, zxid),
+                false => self.hang_up(common, link, "no snapshot could be written for it"),
+            }
+        }
+        self.pin_history(common);
+    }
+
+    /// Returns the learners that wait for a snapshot, each with the oldest zxid that will do.
+    fn waiting_for_snapshot(&self, common: &Common) -> Vec<(LinkId, Zxid)> {
         let waiting = self.links.iter().filter_map(|(link, progress)| {
             let Stage::WaitsForSnapshot { least } = progress.stage else {
                 return None;
             };
             Some((*link, least.max(common.history.base())))
         });
-        let waiting: Vec<(LinkId, Zxid)> = waiting.collect();
-        for (link, least) in waiting {
-            match written {
-                true if zxid < least => self.order_snapshot(common, link),
-                true if self.spares(common, link, zxid, &[]) => {}
-                true => {
-                    common.send(link, Packet::Snap(zxid));
-                    common.output(Output::SendSnapshot { link, zxid });
-                    self.send_history(common, now, link, zxid, &[]);
-                }
-                false => self.hang_up(common, link, "no snapshot could be written for it"),
-            }
-        }
-        common.history.pin(None);
+        waiting.collect()
     }
 
-    /// Hands over entries from the log's files; `None` if these do not have them.
-    pub fn log_read(
-        &mut self,
-        common: &mut Common,
-        now: Time,
-        link: LinkId,
-        entries: Option<Vec<LogEntry>>,
-    ) {
-        let Some(progress) = self.links.get(&link) else {
-            return;
-        };
-        let Stage::WaitsForLog { after } = progress.stage else {
-            return;
-        };
-        match entries {
-            // More entries may have left memory while the files were read.
-            Some(entries)
-                if joins(&entries, after)
-                    && entries
-                        .last()
-                        .is_some_and(|e| e.zxid >= common.history.base()) =>
-            {
-                if self.spares(common, link, after, &entries) {
-                    return;
-                }
-                common.send(link, Packet::Diff(self.agreed_end(common)));
-                self.send_history(common, now, link, after, &entries);
-            }
-            _ if self.begin_transfer(common, link, Transfer::Snapshot) => {
-                self.order_snapshot(common, link);
-            }
-            _ => {}
+    /// Sends the snapshot at `zxid`, and everything after it.
+    fn send_snapshot(&mut self, common: &mut Common, now: Time, link: LinkId, zxid: Zxid) {
+        if !self.spares(common, link, zxid, &[]) {
+            common.send(link, Packet::Snap(zxid));
+            common.output(Output::SendSnapshot { link, zxid });
+            self.send_history(common, now, link, zxid, &[]);
         }
     }
 
     /// Notes what kind of data the learner is sent. Returns whether there is room for that: if too
     /// many observers are served, further ones are sent away, to come again. Source:
     /// `LearnerSyncThrottler`.
-    fn begin_transfer(&mut self, common: &mut Common, link: LinkId, transfer: Transfer) -> bool {
+    pub(super) fn begin_transfer(
+        &mut self,
+        common: &mut Common,
+        link: LinkId,
+        transfer: Transfer,
+    ) -> bool {
         let running = self.links.iter().filter(|(other, progress)| {
             **other != link && progress.observer && progress.transfer == Some(transfer)
         });
@@ -230,7 +218,7 @@ impl Leader {
 
     /// Sends everything after `after`, and registers the learner for new transactions. `first`: the
     /// first entries, which may not be in memory.
-    fn send_history(
+    pub(super) fn send_history(
         &mut self,
         common: &mut Common,
         now: Time,
@@ -240,17 +228,9 @@ impl Leader {
     ) {
         let end = self.agreed_end(common);
         let epoch_zxid = self.epoch_zxid();
-        let mut packets = Vec::new();
-        let mut pair = |entry: &LogEntry| {
-            packets.push(Packet::Proposal {
-                zxid: entry.zxid,
-                entry: entry.bytes.clone(),
-            });
-            packets.push(Packet::Commit(entry.zxid));
-        };
-        first.iter().for_each(&mut pair);
         let after = first.last().map_or(after, |entry| entry.zxid);
-        common.history.between(after, end).for_each(&mut pair);
+        let agreed = first.iter().chain(common.history.between(after, end));
+        let mut packets: Vec<Packet> = agreed.cloned().flat_map(pair).collect();
         // The learner takes this configuration for committed. A proposed one is not, unless
         // NEWLEADER itself is to establish it.
         let members = match self.phase {
@@ -287,16 +267,17 @@ impl Leader {
     }
 }
 
-/// Whether the entries follow `after` and each other. At the beginning of an epoch, only the
-/// history behind them can tell.
-fn joins(entries: &[LogEntry], after: Zxid) -> bool {
-    let mut last = after;
-    entries.iter().all(|entry| {
-        let joins = crate::history::follows(last, entry.zxid);
-        last = entry.zxid;
-        joins
-    })
+/// Sends a transaction that needs no acknowledgement.
+pub(super) fn send_committed(common: &mut Common, link: LinkId, entry: LogEntry) {
+    for packet in pair(entry) {
+        common.send(link, packet);
+    }
+}
+
+fn pair(LogEntry { zxid, bytes }: LogEntry) -> [Packet; 2] {
+    let proposal = Packet::Proposal { zxid, entry: bytes };
+    [proposal, Packet::Commit(zxid)]
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -104,6 +104,14 @@ impl Peer {
         }
     }
 
+    /// Reports that that snapshot can be sent while it is still being written. Without this call,
+    /// learners wait for its end, which may take longer than `initLimit`.
+    pub fn snapshot_readable(&mut self, now: Time) {
+        if let Some((serving, common)) = self.serving() {
+            serving.snapshot_readable(common, now);
+        }
+    }
+
     /// Reports the end of that snapshot. `written`: it is durable.
     pub fn snapshot_ready(&mut self, now: Time, written: bool) {
         if let Some((serving, common)) = self.serving() {

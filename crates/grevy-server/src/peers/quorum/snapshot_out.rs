@@ -6,11 +6,11 @@ use grevy_storage::{Rejected, Store};
 use std::io;
 use tokio::sync::mpsc::{Receiver, channel};
 
-/// Chunks of 1 MiB to read ahead.
+/// Chunks of up to 1 MiB to read ahead.
 const AHEAD: usize = 2;
 
-/// Reads the snapshot at `zxid` in its own thread. No item in it may be longer than `max_item`
-/// bytes. A complete snapshot is followed by the signature, an incomplete one by an error.
+/// Reads the snapshot at `zxid` in its own thread, as fast as it is written. No item in it may be
+/// longer than `max_item` bytes. A complete snapshot is followed by the signature, an incomplete one by an error.
 ///
 /// # Errors
 /// If no thread can be started.
@@ -23,7 +23,7 @@ pub(super) fn read(
     std::thread::Builder::new()
         .name("send-snapshot".to_owned())
         .spawn(move || {
-            let read = store.read_snapshot(zxid, max_item, &mut |chunk| {
+            let read = store.follow_snapshot(zxid, max_item, &mut |chunk| {
                 let sent = chunks.blocking_send(Ok(chunk.to_vec()));
                 sent.map_err(|_| Rejected("the connection to the learner has ended".to_owned()))
             });

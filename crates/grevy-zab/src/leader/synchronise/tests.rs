@@ -163,7 +163,7 @@ fn a_leader_without_a_vote_in_its_configuration_gives_way() {
 
 /// Server 2, established in epoch 9 by server 1, which is behind link 1. The leader has proposed so
 /// many transactions.
-fn established(proposals: u32) -> crate::Peer {
+pub(in crate::leader) fn established(proposals: u32) -> crate::Peer {
     let mut peer = leader(elected(at(1, 3), at(1, 7)));
     let zxid = at(9, 0);
     peer.handle_packet(Time(0), LinkId(1), Packet::Ack(zxid));
@@ -216,6 +216,36 @@ fn a_snapshot_that_was_begun_before_a_learner_came_may_be_too_old_for_it() {
         zxid,
     };
     assert!(outputs(&mut peer).contains(&snapshot));
+}
+
+#[test]
+fn a_readable_snapshot_is_sent_at_once_and_only_to_learners_for_which_it_is_recent() {
+    let mut peer = established(1);
+    let (link, zxid) = (LinkId(1), at(9, 1));
+    let snapshots = |peer: &mut crate::Peer| {
+        let mut sent = outputs(peer);
+        sent.retain(|it| matches!(it, Output::SendSnapshot { .. } | Output::TakeSnapshot));
+        sent
+    };
+    assert_eq!(answer(&mut peer, LinkId(3), at(0, 0)), Some("SNAP"));
+    peer.snapshot_started(at(1, 7));
+    peer.handle_packet(Time(0), link, Packet::Ack(zxid));
+    peer.log_synced(Time(0), zxid);
+    peer.link_lost(Time(0), link);
+    // Server 1 has helped to commit a transaction that the snapshot lacks.
+    answer_of(&mut peer, LinkId(4), 1, at(0, 0));
+    peer.snapshot_readable(Time(0));
+    let first = Output::SendSnapshot {
+        link: LinkId(3),
+        zxid: at(1, 7),
+    };
+    assert_eq!(snapshots(&mut peer), [first]);
+    peer.snapshot_ready(Time(0), true);
+    assert_eq!(snapshots(&mut peer), [Output::TakeSnapshot]);
+    peer.snapshot_started(zxid);
+    peer.snapshot_readable(Time(0));
+    let link = LinkId(4);
+    assert_eq!(snapshots(&mut peer), [Output::SendSnapshot { link, zxid }]);
 }
 
 /// The learners of such a server have left it by then, and may have another leader.

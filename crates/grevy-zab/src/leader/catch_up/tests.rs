@@ -1,0 +1,118 @@
+use super::PAUSE;
+use crate::Peer;
+use crate::history::LogEntry;
+use crate::leader::synchronise::tests::established;
+use crate::output::{LinkId, Output};
+use crate::testing::{at, introduce_from, outputs};
+use crate::time::Time;
+use alloc::vec::Vec;
+use grevy_proto::Zxid;
+use grevy_proto::quorum::Packet;
+
+const LEARNER: LinkId = LinkId(3);
+
+/// Has the leader commit `count` more transactions.
+fn commit(peer: &mut Peer, count: u32) {
+    for _ in 0..count {
+        let zxid = at(9, 0).max(peer.last()).next();
+        peer.propose(Time(0), zxid, [].into(), None).unwrap();
+        peer.log_synced(Time(0), zxid);
+        peer.handle_packet(Time(0), LinkId(1), Packet::Ack(zxid));
+    }
+}
+
+/// Returns a leader with `count` transactions in its epoch, of which a learner has only the first. Also
+/// returns those that the leader wants read from its files.
+fn behind_by(count: u32) -> (Peer, Vec<LogEntry>) {
+    let mut peer = established(0);
+    commit(&mut peer, count);
+    introduce_from(&mut peer, Time(0), LEARNER, 3, 9);
+    let accepted = Packet::AckEpoch {
+        last_zxid: at(9, 1),
+        current_epoch: None,
+    };
+    peer.handle_packet(Time(0), LEARNER, accepted);
+    let range = outputs(&mut peer).into_iter().find_map(|it| match it {
+        Output::ReadLog { after, until, .. } => Some(after.0 + 1..=until.0),
+        _ => None,
+    });
+    let entry = |zxid| LogEntry {
+        zxid: Zxid(zxid),
+        bytes: [].into(),
+    };
+    (peer, range.unwrap().map(entry).collect())
+}
+
+/// Returns the transactions that the learner was sent since the last call, and whether NEWLEADER was.
+fn sent(peer: &mut Peer) -> (Vec<Zxid>, bool) {
+    let (mut zxids, mut is_done) = (Vec::new(), false);
+    for output in outputs(peer) {
+        assert_ne!(output, Output::TakeSnapshot);
+        match output {
+            Output::Send { link, packet } if link == LEARNER => match packet {
+                Packet::Proposal { zxid, .. } => zxids.push(zxid),
+                Packet::NewLeader { .. } => is_done = true,
+                _ => {}
+            },
+            _ => {}
+        }
+    }
+    (zxids, is_done)
+}
+
+fn counted_from_2(zxids: &[Zxid], last: Zxid) -> bool {
+    let expected = (2..=last.counter()).map(|counter| at(9, counter));
+    zxids.iter().copied().eq(expected)
+}
+
+#[test]
+fn commits_while_the_log_is_read_make_no_snapshot_necessary() {
+    let (mut peer, entries) = behind_by(150);
+    commit(&mut peer, 300);
+    peer.log_read(Time(0), LEARNER, Some(entries));
+    let (zxids, is_done) = sent(&mut peer);
+    assert!(is_done && counted_from_2(&zxids, peer.last()));
+}
+
+#[test]
+fn a_long_log_is_sent_in_slices_that_outrun_any_load() {
+    const SLICE: usize = 200;
+    for load in [0, 10, 1000] {
+        let (mut peer, entries) = behind_by(2000);
+        let mut now = Time(0);
+        peer.log_read(now, LEARNER, Some(entries));
+        let (mut all, mut is_done) = sent(&mut peer);
+        let mut slices = 1;
+        while !is_done {
+            assert!(slices <= 2000 / SLICE, "load {load}");
+            commit(&mut peer, load);
+            assert_eq!(peer.next_timeout(), Some(now + PAUSE));
+            now = now + PAUSE;
+            peer.handle_timeout(now);
+            let zxids;
+            (zxids, is_done) = sent(&mut peer);
+            assert!(zxids.len() <= SLICE + load as usize);
+            all.extend(zxids);
+            slices += 1;
+        }
+        assert!(counted_from_2(&all, peer.last()), "load {load}");
+    }
+}
+
+#[test]
+fn the_history_is_not_kept_for_a_learner_that_is_gone() {
+    let (mut peer, entries) = behind_by(2000);
+    peer.log_read(Time(0), LEARNER, Some(entries));
+    peer.link_lost(Time(0), LEARNER);
+    commit(&mut peer, 1000);
+    peer.handle_timeout(Time(0) + PAUSE);
+    outputs(&mut peer);
+    introduce_from(&mut peer, Time(0), LinkId(4), 3, 9);
+    let accepted = Packet::AckEpoch {
+        last_zxid: at(9, 2500),
+        current_epoch: None,
+    };
+    peer.handle_packet(Time(0), LinkId(4), accepted);
+    let is_read = |output: &Output| matches!(output, Output::ReadLog { .. });
+    assert!(outputs(&mut peer).iter().any(is_read));
+}
