@@ -310,6 +310,7 @@ impl Node {
             // The next transaction begins a log file, and is followed by a snapshot. A server that
             // starts from there does not read the restore.
             self.bytes_until_snapshot = 0;
+            self.snapshot_is_required = true;
             self.outputs.push_back(Output::Restored(header.zxid));
         }
     }

@@ -156,6 +156,8 @@ pub struct Node {
     pub(crate) snapshot_running: bool,
     /// Whether the running snapshot was only due, and nobody has asked for it.
     pub(crate) snapshot_is_routine: bool,
+    /// Whether the next snapshot is no routine, because of a restore or of deleted files.
+    pub(crate) snapshot_is_required: bool,
     /// The last transaction of the log before which a snapshot is due to be taken.
     pub(crate) snapshot_at: Option<Zxid>,
     /// Progress of a snapshot that learners wait for.
@@ -275,6 +277,7 @@ impl Node {
             encoded: Vec::new(),
             snapshot_running: false,
             snapshot_is_routine: false,
+            snapshot_is_required: false,
             snapshot_at: None,
             snapshot_for_learners: ForLearners::No,
             digests: DigestLog::default(),

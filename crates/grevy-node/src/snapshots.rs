@@ -37,7 +37,7 @@ impl Node {
         match self.snapshot_for_learners {
             ForLearners::No => false,
             ForLearners::Wanted => true,
-            ForLearners::Running => self.service != Service::Open,
+            ForLearners::Running => self.service != Service::Open || self.peer.owes_snapshot(),
         }
     }
 
@@ -53,6 +53,7 @@ impl Node {
             return false;
         }
         self.snapshot_running = true;
+        self.snapshot_is_required = false;
         self.snapshot_at = None;
         self.draw_snapshot_thresholds();
         let info = tree.start_snapshot();
@@ -70,6 +71,7 @@ impl Node {
     /// Has a snapshot taken of everything that is queued by now, because files were deleted.
     pub fn files_lost(&mut self, tree: &mut Tree) {
         self.txns_until_snapshot = 0;
+        self.snapshot_is_required = true;
         self.count_towards_snapshot(tree);
     }
 
@@ -89,8 +91,10 @@ impl Node {
             }
             self.snapshot_at = Some(self.queued);
         }
+        let is_required = self.snapshot_is_required;
         if self.snapshot_at.is_some_and(|end| end <= self.applied) && self.take_snapshot(tree) {
-            self.snapshot_is_routine = self.snapshot_for_learners != ForLearners::Running;
+            let is_for_learners = self.snapshot_for_learners == ForLearners::Running;
+            self.snapshot_is_routine = !is_required && !is_for_learners;
         }
     }
 

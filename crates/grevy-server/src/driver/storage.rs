@@ -1,6 +1,7 @@
 //! Passes the reports of the threads that read and write files on to the node.
 
 use super::Driver;
+use super::peers::Peers;
 use crate::clients::map::ClientAccess;
 use crate::storage::Reports;
 use grevy_node::missed::Found;
@@ -86,7 +87,9 @@ impl Reports for Driver {
     }
 
     fn is_snapshot_urgent(&self) -> bool {
-        self.with_node(|node, _| node.is_snapshot_urgent())
+        let has_long_queue = |peers: &Peers| peers.links().have_long_queue();
+        self.peers.as_ref().is_some_and(has_long_queue)
+            || self.with_node(|node, _| node.is_snapshot_urgent())
     }
 
     fn is_snapshot_superseded(&self) -> bool {

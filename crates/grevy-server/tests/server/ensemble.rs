@@ -287,6 +287,29 @@ fn a_server_joins_before_the_leader_has_finished_its_snapshot() {
 }
 
 #[test]
+fn a_learner_gets_the_first_piece_of_a_snapshot_before_the_second_is_written() {
+    let (mut ensemble, leader, gate, other) = with_an_emptied_server("first-piece", "");
+    let mut client = ensemble.client(leader);
+    for n in 0..5 {
+        client.create(&format!("/large-{n}"), &vec![7; 500_000], 0);
+    }
+    gate.shut_for_snapshots();
+    ensemble.start(other);
+    let has_a_piece = || {
+        let files = fs::read_dir(ensemble.data(other)).expect("a directory");
+        files.flatten().any(|file| {
+            file.file_name().to_string_lossy().contains(".received.")
+                && file.metadata().is_ok_and(|found| found.len() > 0)
+        })
+    };
+    ensemble.get(other).wait_until(has_a_piece, "a piece comes");
+    client.create("/meanwhile", b"x", 0);
+    gate.set(false);
+    ensemble.wait(other);
+    ensemble.compare(other, leader);
+}
+
+#[test]
 fn a_snapshot_that_nobody_has_asked_for_makes_way_for_a_learner() {
     let lines = "snapCount=40\n";
     let (mut ensemble, leader, gate, other) = with_an_emptied_server("superseded", lines);

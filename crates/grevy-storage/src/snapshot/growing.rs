@@ -5,6 +5,7 @@ use crate::disk::{DiskError, DiskOp, File};
 use crate::recovery::Rejected;
 use std::io::{self, Read};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
 /// How far a snapshot is written.
@@ -23,6 +24,8 @@ enum Length {
 pub(crate) struct Growth {
     length: Mutex<Length>,
     changed: Condvar,
+    /// Whether somebody has begun to read.
+    is_followed: AtomicBool,
 }
 
 /// The writer's end of a [`Growth`]. Dropping it before the file is whole fails all readers.
@@ -34,6 +37,7 @@ impl Reporter {
         Self(Arc::new(Growth {
             length: Mutex::new(Length::SoFar(0)),
             changed: Condvar::new(),
+            is_followed: AtomicBool::new(false),
         }))
     }
 
@@ -49,6 +53,12 @@ impl Reporter {
     /// Reports that the file ends after `bytes`.
     pub(super) fn ended(&self, bytes: u64) {
         self.set(Length::Whole(bytes));
+    }
+
+    /// Fails all readers. Returns whether there were any: these may keep the file open for a while.
+    pub(super) fn give_up(&self) -> bool {
+        self.set(Length::GivenUp);
+        self.0.is_followed.load(Ordering::SeqCst)
     }
 
     fn set(&self, length: Length) {
@@ -79,6 +89,7 @@ impl Growth {
         path: &Path,
         sink: &mut dyn FnMut(&[u8]) -> Result<Fed, Rejected>,
     ) -> Result<(), SnapshotError> {
+        self.is_followed.store(true, Ordering::SeqCst);
         let mut tail = Tail {
             growth: self,
             file,

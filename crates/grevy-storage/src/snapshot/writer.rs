@@ -165,7 +165,7 @@ impl SnapshotWriter {
 
     /// Ends the body and makes the file durable, under a name that no recovery looks at.
     pub fn seal(mut self, trailers: Trailers) -> Result<SealedSnapshot, DiskError> {
-        let ended = self.end(trailers);
+        let ended = self.end(trailers).inspect_err(|_| self.part_readers());
         or_remove(&*self.disk, &self.temporary, ended)?;
         Ok(SealedSnapshot {
             path: self.dir.join(&self.name),
@@ -189,9 +189,18 @@ impl SnapshotWriter {
 
     /// Gives up and removes what was written.
     pub fn abort(self) -> Result<(), DiskError> {
+        self.part_readers();
         // The room of an open file would become free at once when it is closed.
         drop(self.file);
         self.disk.remove_gently(&self.temporary)
+    }
+
+    /// Fails those who read the unfinished file, and frees its room. A full disk cannot wait until they close it.
+    fn part_readers(&self) {
+        if self.reporter.give_up() {
+            // After an error, the room becomes free when they do.
+            let _ = self.file.set_len(0);
+        }
     }
 
     /// Bytes of the file so far, compressed.

@@ -298,6 +298,24 @@ fn following_a_snapshot_fails_if_its_writer_gives_up() {
     }
 }
 
+/// A reader waits for a learner that does not read.
+#[test]
+fn the_room_of_an_aborted_snapshot_is_free_while_a_reader_stands_still() {
+    let (disk, Opened { store, .. }) = begun();
+    let mut writer = store.snapshot(z(1, 9), Compression::None).unwrap();
+    writer.write(&long_body()).unwrap();
+    let file = disk.open(&path("grevy.snapshot.100000009"), OpenMode::Read);
+    let file = file.unwrap();
+    let mut writer = Some(writer);
+    let followed = store.follow_snapshot(z(1, 9), 100, &mut |_| {
+        assert!(!file.is_empty().unwrap());
+        writer.take().expect("one chunk").abort().unwrap();
+        assert!(file.is_empty().unwrap());
+        Ok(())
+    });
+    assert!(matches!(followed, Err(SnapshotError::Disk(_))));
+}
+
 #[test]
 fn a_finished_snapshot_is_followed_although_a_second_attempt_was_given_up() {
     let (_disk, Opened { store, .. }) = begun();

@@ -35,19 +35,16 @@ impl Leader {
 
     /// Keeps the transactions in memory that learners need behind a snapshot, or behind the log's files.
     pub(super) fn pin_history(&self, common: &mut Common) {
-        let needed =
-            self.links
-                .values()
-                .filter_map(|progress| match (progress.stage, self.snapshot) {
-                    (Stage::WaitsForSnapshot { least }, Snapshotting::Started(zxid)) => {
-                        (least <= zxid).then_some(zxid)
-                    }
-                    (Stage::WaitsForLog { until, .. } | Stage::CatchesUp { until }, _) => {
-                        Some(until)
-                    }
-                    _ => None,
-                });
-        common.history.pin(needed.min());
+        let stages = self.links.values().map(|progress| progress.stage);
+        let behind_logs = stages.filter_map(|stage| match stage {
+            Stage::WaitsForLog { until, .. } | Stage::CatchesUp { until } => Some(until),
+            _ => None,
+        });
+        let behind_snapshot = match self.snapshot {
+            Snapshotting::Started(zxid) => Some(zxid),
+            _ => None,
+        };
+        common.history.pin(behind_logs.chain(behind_snapshot).min());
     }
 
     /// Hands over entries from the log's files; `None` if these do not have them.
@@ -69,6 +66,7 @@ impl Leader {
                 }
                 None => {}
             }
+            self.send_readable(common, now);
         }
         self.pin_history(common);
     }

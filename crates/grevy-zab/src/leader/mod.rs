@@ -96,6 +96,8 @@ enum Snapshotting {
     Ordered,
     /// Being written, of the state at this zxid.
     Started(Zxid),
+    /// Still being written, and can be sent already.
+    Readable(Zxid),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd)]

@@ -77,6 +77,7 @@ impl Leader {
             Plan::Log { after } => self.order_log(common, link, after),
             Plan::Snapshot => self.order_snapshot(common, link),
         }
+        self.send_readable(common, now);
     }
 
     /// Whether a snapshot may replace a learner's log before this leader is established. The log
@@ -136,10 +137,18 @@ impl Leader {
         }
     }
 
-    /// Begins to send the snapshot while it is still being written. Learners for which it is too old
-    /// go on waiting.
+    /// Notes that the snapshot can be sent while it is still being written.
     pub fn snapshot_readable(&mut self, common: &mut Common, now: Time) {
-        let Snapshotting::Started(zxid) = self.snapshot else {
+        if let Snapshotting::Started(zxid) = self.snapshot {
+            self.snapshot = Snapshotting::Readable(zxid);
+            self.send_readable(common, now);
+            self.pin_history(common);
+        }
+    }
+
+    /// Sends a readable snapshot to waiting learners. Those for which it is too old go on waiting.
+    pub(super) fn send_readable(&mut self, common: &mut Common, now: Time) {
+        let Snapshotting::Readable(zxid) = self.snapshot else {
             return;
         };
         for (link, least) in self.waiting_for_snapshot(common) {
@@ -147,12 +156,17 @@ impl Leader {
                 self.send_snapshot(common, now, link, zxid);
             }
         }
-        self.pin_history(common);
+    }
+
+    /// Whether a learner waits for a snapshot of which it cannot be sent anything yet.
+    pub fn owes_snapshot(&self) -> bool {
+        let mut stages = self.links.values().map(|progress| progress.stage);
+        stages.any(|stage| matches!(stage, Stage::WaitsForSnapshot { .. }))
     }
 
     /// Handles the end of the snapshot. `written`: it is durable.
     pub fn snapshot_ready(&mut self, common: &mut Common, now: Time, written: bool) {
-        let Snapshotting::Started(zxid) = self.snapshot else {
+        let (Snapshotting::Started(zxid) | Snapshotting::Readable(zxid)) = self.snapshot else {
             return;
         };
         self.snapshot = Snapshotting::No;

@@ -2,7 +2,7 @@
 
 use super::{Peer, Role};
 use crate::history::LogEntry;
-use crate::leader::ProposeError;
+use crate::leader::{Leader, ProposeError};
 use crate::membership::EnsembleMembers;
 use crate::output::LinkId;
 use crate::time::Time;
@@ -104,7 +104,7 @@ impl Peer {
         }
     }
 
-    /// Reports that that snapshot can be sent while it is still being written. Without this call,
+    /// Reports that the snapshot for learners can be sent while it is still being written. Without this call,
     /// learners wait for its end, which may take longer than `initLimit`.
     pub fn snapshot_readable(&mut self, now: Time) {
         if let Some((serving, common)) = self.serving() {
@@ -112,7 +112,15 @@ impl Peer {
         }
     }
 
-    /// Reports the end of that snapshot. `written`: it is durable.
+    /// Whether a learner waits for a snapshot of which it cannot be sent anything yet.
+    pub fn owes_snapshot(&self) -> bool {
+        match &self.role {
+            Role::Leading(leader) => leader.owes_snapshot(),
+            _ => self.relay.as_ref().is_some_and(Leader::owes_snapshot),
+        }
+    }
+
+    /// Reports the end of the snapshot for learners. `written`: it is durable.
     pub fn snapshot_ready(&mut self, now: Time, written: bool) {
         if let Some((serving, common)) = self.serving() {
             serving.snapshot_ready(common, now, written);

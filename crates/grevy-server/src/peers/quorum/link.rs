@@ -193,6 +193,12 @@ impl Link {
         self.out.lock().queued
     }
 
+    /// Whether so much waits behind a snapshot that the snapshot should be finished soon.
+    pub(super) fn has_long_queue(&self) -> bool {
+        let out = self.out.lock();
+        out.is_streaming && out.queued > MAX_BEHIND_SNAPSHOT / 16
+    }
+
     /// Queues a packet.
     pub fn push(&self, packet: &Packet) {
         self.push_all(std::slice::from_ref(packet));

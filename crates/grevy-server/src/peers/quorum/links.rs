@@ -61,6 +61,11 @@ impl Links {
         self.map.read().get(&id).cloned()
     }
 
+    /// Whether much output waits behind a snapshot on some connection.
+    pub(crate) fn have_long_queue(&self) -> bool {
+        self.map.read().values().any(|link| link.has_long_queue())
+    }
+
     /// Number of connections.
     pub fn len(&self) -> usize {
         self.map.read().len()

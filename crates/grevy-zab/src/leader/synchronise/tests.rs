@@ -240,11 +240,23 @@ fn a_readable_snapshot_is_sent_at_once_and_only_to_learners_for_which_it_is_rece
         zxid: at(1, 7),
     };
     assert_eq!(snapshots(&mut peer), [first]);
+    assert!(peer.owes_snapshot());
     peer.snapshot_ready(Time(0), true);
     assert_eq!(snapshots(&mut peer), [Output::TakeSnapshot]);
     peer.snapshot_started(zxid);
     peer.snapshot_readable(Time(0));
     let link = LinkId(4);
+    assert_eq!(snapshots(&mut peer), [Output::SendSnapshot { link, zxid }]);
+    assert!(!peer.owes_snapshot());
+    // Server 3 comes again, and nothing was committed meanwhile.
+    peer.link_lost(Time(0), LinkId(3));
+    let link = LinkId(5);
+    introduce_from(&mut peer, Time(0), link, 3, 8);
+    let accepted = Packet::AckEpoch {
+        last_zxid: at(0, 0),
+        current_epoch: None,
+    };
+    peer.handle_packet(Time(0), link, accepted);
     assert_eq!(snapshots(&mut peer), [Output::SendSnapshot { link, zxid }]);
 }
 
