@@ -93,18 +93,18 @@ def test_server_that_is_far_behind_catches_up(new_ensemble, behind, leader, prop
 @pytest.mark.parametrize("behind", ["java", "own"])
 def test_server_that_returns_under_load_gets_the_log_and_no_snapshot(new_ensemble, behind):
     """It has missed several slices of the log, and more is committed while the leader reads them."""
-    # The Java server sends no more of its log than a third of the snapshot's size. Here, that is next to nothing.
-    properties = {"zookeeper.snapshotSizeFactor": "100000"}
+    # Lifts the limit for the log, which depends on the size of the snapshot.
+    properties = {"zookeeper.snapshotSizeFactor": "0"}
     ensemble = new_ensemble(behind, "own", "own", properties=properties).start_led_by(3)
     client = open_session(ensemble.port(3))
-    create_many(client, "/before", 10)
+    create_many(client, "/before", 1500)
     ensemble.await_same()
 
     def snapshots_sent():
         return fourletter.fields(fourletter.ask(ensemble.port(3), "mntr"), "\t")["zk_snap_count"]
 
     before = snapshots_sent()
-    ensemble.kill(1)
+    ensemble.stop(1)
     create_many(client, "/after", 5000)
     with Load(ensemble) as load:
         load.progress()

@@ -114,7 +114,7 @@ struct Options {
     /// Number of watchers in `watchers`.
     #[arg(long, default_value_t = 10_000)]
     watchers: usize,
-    /// Writes per second in `million-set` and `million-snapshot`.
+    /// Writes per second in `million-set`, `million-snapshot`, `ens-rate` and `ens-joining`.
     #[arg(long, default_value_t = 5_000)]
     rate: u64,
     /// Longest time, in seconds, to wait before each measurement until other processes are idle.

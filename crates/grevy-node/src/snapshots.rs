@@ -26,7 +26,7 @@ impl Node {
         }
     }
 
-    /// Whether learners wait for the snapshot that is being written, or for the next one.
+    /// Whether the snapshot that is being written is for learners, or they wait for the next one.
     pub fn learners_wait_for_snapshot(&self) -> bool {
         self.snapshot_for_learners != ForLearners::No
     }

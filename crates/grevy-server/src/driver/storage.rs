@@ -88,8 +88,10 @@ impl Reports for Driver {
 
     fn is_snapshot_urgent(&self) -> bool {
         let has_long_queue = |peers: &Peers| peers.links().have_long_queue();
-        self.peers.as_ref().is_some_and(has_long_queue)
-            || self.with_node(|node, _| node.is_snapshot_urgent())
+        let has_long_queue = self.peers.as_ref().is_some_and(has_long_queue);
+        self.with_node(|node, _| {
+            node.is_snapshot_urgent() || has_long_queue && node.learners_wait_for_snapshot()
+        })
     }
 
     fn is_snapshot_superseded(&self) -> bool {

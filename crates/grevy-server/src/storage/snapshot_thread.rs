@@ -18,7 +18,7 @@ use tracing::{error, info};
 const SLICE: usize = 256;
 /// Pause after a slice, as a multiple of the time that the slice took.
 const REST: u32 = 4;
-/// The same pause in an urgent snapshot.
+/// Pause after a slice of an urgent snapshot.
 const URGENT_REST: u32 = 1;
 
 /// The end of a snapshot that has not failed.

@@ -322,11 +322,15 @@ fn a_snapshot_that_nobody_has_asked_for_makes_way_for_a_learner() {
     for _ in 0..40 {
         client.set("/large-0", &vec![8; 500_000]);
     }
+    let is_held = || gate.has_held();
+    ensemble
+        .get(leader)
+        .wait_until(is_held, "a snapshot is held up");
     ensemble.start(other);
     let server = ensemble.get(leader);
     let driver = &server.parts.driver;
     let is_superseded = || driver.look_at_node(|node| node.is_snapshot_superseded());
-    server.wait_until(|| gate.has_held() && is_superseded(), "the learner waits");
+    server.wait_until(is_superseded, "the learner waits");
     let tries = || server.parts.storage.snapshots.outcome().tries;
     let before = tries();
     gate.set(false);

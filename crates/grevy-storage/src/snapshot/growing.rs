@@ -5,7 +5,7 @@ use crate::disk::{DiskError, DiskOp, File};
 use crate::recovery::Rejected;
 use std::io::{self, Read};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
 /// How far a snapshot is written.
@@ -24,8 +24,8 @@ enum Length {
 pub(crate) struct Growth {
     length: Mutex<Length>,
     changed: Condvar,
-    /// Whether somebody has begun to read.
-    is_followed: AtomicBool,
+    /// Number of reads that are under way.
+    readers: AtomicUsize,
 }
 
 /// The writer's end of a [`Growth`]. Dropping it before the file is whole fails all readers.
@@ -37,7 +37,7 @@ impl Reporter {
         Self(Arc::new(Growth {
             length: Mutex::new(Length::SoFar(0)),
             changed: Condvar::new(),
-            is_followed: AtomicBool::new(false),
+            readers: AtomicUsize::new(0),
         }))
     }
 
@@ -55,10 +55,10 @@ impl Reporter {
         self.set(Length::Whole(bytes));
     }
 
-    /// Fails all readers. Returns whether there were any: these may keep the file open for a while.
+    /// Fails all readers. Returns whether there are any: these may keep the file open for a while.
     pub(super) fn give_up(&self) -> bool {
         self.set(Length::GivenUp);
-        self.0.is_followed.load(Ordering::SeqCst)
+        self.0.readers.load(Ordering::SeqCst) > 0
     }
 
     fn set(&self, length: Length) {
@@ -89,7 +89,7 @@ impl Growth {
         path: &Path,
         sink: &mut dyn FnMut(&[u8]) -> Result<Fed, Rejected>,
     ) -> Result<(), SnapshotError> {
-        self.is_followed.store(true, Ordering::SeqCst);
+        self.readers.fetch_add(1, Ordering::SeqCst);
         let mut tail = Tail {
             growth: self,
             file,
@@ -98,6 +98,7 @@ impl Growth {
             failed: None,
         };
         let read = reader::read_from(&mut tail, sink);
+        self.readers.fetch_sub(1, Ordering::SeqCst);
         match tail.failed {
             Some(error) => Err(SnapshotError::Disk(error)),
             None => read.map(drop),
@@ -127,13 +128,17 @@ struct Tail<'a> {
 
 impl Tail<'_> {
     fn next(&self, buf: &mut [u8]) -> Result<usize, DiskError> {
-        let (Length::SoFar(end) | Length::Whole(end)) = self.growth.beyond(self.at) else {
-            let cause = io::Error::other("the snapshot was given up before its end");
-            return Err(DiskError::new(DiskOp::Read, self.path, cause));
-        };
-        let left = usize::try_from(end - self.at).unwrap_or(usize::MAX);
-        let (buf, _) = buf.split_at_mut(left.min(buf.len()));
-        self.file.read_at(buf, self.at)
+        if let Length::SoFar(end) | Length::Whole(end) = self.growth.beyond(self.at) {
+            let left = usize::try_from(end - self.at).unwrap_or(usize::MAX);
+            let (buf, _) = buf.split_at_mut(left.min(buf.len()));
+            let read = self.file.read_at(buf, self.at)?;
+            // A writer that gives up meanwhile empties the file.
+            if !self.growth.is_given_up() {
+                return Ok(read);
+            }
+        }
+        let cause = io::Error::other("the snapshot was given up before its end");
+        Err(DiskError::new(DiskOp::Read, self.path, cause))
     }
 }
 
