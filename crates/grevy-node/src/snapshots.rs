@@ -37,7 +37,9 @@ impl Node {
         match self.snapshot_for_learners {
             ForLearners::No => false,
             ForLearners::Wanted => true,
-            ForLearners::Running => self.service != Service::Open || self.peer.owes_snapshot(),
+            ForLearners::Running => {
+                self.service != Service::Open || self.peer.keeps_learner_waiting()
+            }
         }
     }
 

@@ -1,7 +1,6 @@
 //! Passes the reports of the threads that read and write files on to the node.
 
 use super::Driver;
-use super::peers::Peers;
 use crate::clients::map::ClientAccess;
 use crate::storage::Reports;
 use grevy_node::missed::Found;
@@ -87,8 +86,8 @@ impl Reports for Driver {
     }
 
     fn is_snapshot_urgent(&self) -> bool {
-        let has_long_queue = |peers: &Peers| peers.links().have_long_queue();
-        let has_long_queue = self.peers.as_ref().is_some_and(has_long_queue);
+        let links = self.peers.as_ref().map(|peers| peers.links());
+        let has_long_queue = links.is_some_and(|links| links.have_long_queue());
         self.with_node(|node, _| {
             node.is_snapshot_urgent() || has_long_queue && node.learners_wait_for_snapshot()
         })

@@ -159,7 +159,7 @@ impl Leader {
     }
 
     /// Whether a learner waits for a snapshot of which it cannot be sent anything yet.
-    pub fn owes_snapshot(&self) -> bool {
+    pub fn keeps_learner_waiting(&self) -> bool {
         let mut stages = self.links.values().map(|progress| progress.stage);
         stages.any(|stage| matches!(stage, Stage::WaitsForSnapshot { .. }))
     }

@@ -113,10 +113,13 @@ impl Peer {
     }
 
     /// Whether a learner waits for a snapshot of which it cannot be sent anything yet.
-    pub fn owes_snapshot(&self) -> bool {
+    pub fn keeps_learner_waiting(&self) -> bool {
         match &self.role {
-            Role::Leading(leader) => leader.owes_snapshot(),
-            _ => self.relay.as_ref().is_some_and(Leader::owes_snapshot),
+            Role::Leading(leader) => leader.keeps_learner_waiting(),
+            _ => self
+                .relay
+                .as_ref()
+                .is_some_and(Leader::keeps_learner_waiting),
         }
     }
 

@@ -30,7 +30,7 @@ pub(super) fn read(
             let last = match read {
                 Ok(()) => Ok(SNAPSHOT_SIGNATURE.to_bytes()),
                 Err(error) => Err(io::Error::other(format!(
-                    "snapshot {zxid} cannot be sent: {error}"
+                    "snapshot {zxid} cannot be sent, and the other server will ask again: {error}"
                 ))),
             };
             // An error means that the link has ended.

@@ -240,14 +240,14 @@ fn a_readable_snapshot_is_sent_at_once_and_only_to_learners_for_which_it_is_rece
         zxid: at(1, 7),
     };
     assert_eq!(snapshots(&mut peer), [first]);
-    assert!(peer.owes_snapshot());
+    assert!(peer.keeps_learner_waiting());
     peer.snapshot_ready(Time(0), true);
     assert_eq!(snapshots(&mut peer), [Output::TakeSnapshot]);
     peer.snapshot_started(zxid);
     peer.snapshot_readable(Time(0));
     let link = LinkId(4);
     assert_eq!(snapshots(&mut peer), [Output::SendSnapshot { link, zxid }]);
-    assert!(!peer.owes_snapshot());
+    assert!(!peer.keeps_learner_waiting());
     // Server 3 comes again, and nothing was committed meanwhile.
     peer.link_lost(Time(0), LinkId(3));
     let link = LinkId(5);
