@@ -2,6 +2,7 @@
 //! its own: if not, something would be lost.
 
 use crate::tree::Tree;
+use crate::znode::Znode;
 use alloc::vec::Vec;
 use grevy_proto::{Epoch, Zxid};
 
@@ -13,25 +14,29 @@ impl Tree {
     /// Whether this is a later state of the same history as `before`. If the znodes do not prove it, the
     /// answer is no.
     pub fn descends_from(&self, before: &Self) -> bool {
-        let mut known: Vec<Stamp> = before.stamps().collect();
-        known.sort_unstable();
-        known.dedup();
-        let Some(&newest) = known.last() else {
+        let Some(newest) = before.znodes().flat_map(stamps).flatten().max() else {
             return true;
         };
-        if !self.has_versions_of(before) {
-            return false;
-        }
         let last = before.last_zxid();
         // An epoch has one leader: if its later transactions are here, so is the last one there.
         let is_behind = |zxid: Zxid| zxid >= last && zxid.epoch() == last.epoch();
         let mut has_all = is_behind(self.last_zxid());
-        for stamp in self.stamps() {
-            // A znode that nothing has changed since was there already.
-            if stamp.0 <= last && known.binary_search(&stamp).is_err() {
+        let mut path = Vec::new();
+        for now in self.znodes() {
+            path.clear();
+            now.write_path(&mut path);
+            let then = str::from_utf8(&path).ok().and_then(|path| before.get(path));
+            if then.is_some_and(|then| has_lower_versions(now, then)) {
                 return false;
             }
-            has_all |= stamp == newest || is_behind(stamp.0);
+            let known = then.map_or([None; 2], stamps);
+            for stamp in stamps(now).into_iter().flatten() {
+                // A transaction up to `last` has left the same stamp there.
+                if stamp.0 <= last && !known.contains(&Some(stamp)) {
+                    return false;
+                }
+                has_all |= stamp == newest || is_behind(stamp.0);
+            }
         }
         has_all
     }
@@ -60,28 +65,22 @@ impl Tree {
                 there.is_some_and(|there| (there.czxid, there.ctime) == (here.czxid, here.ctime))
             })
     }
+}
 
-    /// Whether each znode of `before` that is still here has versions that are not lower. Changes of
-    /// access control lists and deletions of children leave no other trace.
-    fn has_versions_of(&self, before: &Self) -> bool {
-        before.znodes().all(|znode| {
-            let then = znode.persisted();
-            let now = self.get(&znode.path()).map(|znode| znode.persisted());
-            now.is_none_or(|now| {
-                (now.czxid, now.ctime) != (then.czxid, then.ctime)
-                    || now.aversion >= then.aversion && now.cversion >= then.cversion
-            })
-        })
-    }
+/// Whether both are the same znode, and its versions have gone down. Changes of access control lists and
+/// deletions of children leave no other trace.
+fn has_lower_versions(now: Znode<'_>, then: Znode<'_>) -> bool {
+    let (now, then) = (now.persisted(), then.persisted());
+    (now.czxid, now.ctime) == (then.czxid, then.ctime)
+        && (now.aversion < then.aversion || now.cversion < then.cversion)
+}
 
-    /// The transactions that have created the znodes, and that wrote their data last.
-    fn stamps(&self) -> impl Iterator<Item = Stamp> {
-        let stats = self.znodes().map(|znode| znode.persisted());
-        // Each server writes the configuration by itself, at a time of its own, and without a version.
-        let stats = stats.filter(|stat| stat.version >= 0);
-        let stamps = stats.flat_map(|stat| [(stat.czxid, stat.ctime), (stat.mzxid, stat.mtime)]);
-        stamps.filter(|(zxid, _)| *zxid > Zxid::ZERO)
-    }
+/// The transactions that have created the znode, and that wrote its data last.
+fn stamps(znode: Znode<'_>) -> [Option<Stamp>; 2] {
+    let stat = znode.persisted();
+    // Each server writes the configuration by itself, at a time of its own, and without a version.
+    let counts = |(zxid, _): &Stamp| stat.version >= 0 && *zxid > Zxid::ZERO;
+    [(stat.czxid, stat.ctime), (stat.mzxid, stat.mtime)].map(|stamp| Some(stamp).filter(counts))
 }
 
 #[cfg(test)]
