@@ -66,7 +66,7 @@ pub enum Output {
         /// The reason, for the log.
         why: String,
     },
-    /// From now on, end the connection if its other end is silent for this long.
+    /// End the connection if its other end is silent for this long. Earlier silence does not count.
     LinkTimeout {
         /// The connection.
         link: LinkId,

@@ -15,6 +15,7 @@ use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Three servers that know each other, numbered from 1.
 pub struct Ensemble {
@@ -307,6 +308,27 @@ fn a_learner_gets_the_first_piece_of_a_snapshot_before_the_second_is_written() {
     gate.set(false);
     ensemble.wait(other);
     ensemble.compare(other, leader);
+}
+
+#[test]
+fn a_quorum_forms_although_its_snapshot_takes_longer_than_init_limit() {
+    let mut ensemble = Ensemble::prepare("slow-snapshot", "tickTime=400\n");
+    ensemble.start_alone(1);
+    let mut client = ensemble.client(1);
+    // Each of these znodes is a piece of the snapshot. Twelve take 3.6 s, and `initLimit` is 2 s.
+    for n in 0..12 {
+        client.create(&format!("/large-{n}"), &vec![7; 1_000_000], 0);
+    }
+    ensemble.stop(1);
+    let gate = Arc::<Gate>::default();
+    ensemble.start_on(1, Arc::new(Gated(gate.clone())));
+    gate.slow_down_snapshots(Duration::from_millis(300));
+    ensemble.start(2);
+    ensemble.wait(2);
+    ensemble.compare(2, 1);
+    let driver = &ensemble.get(1).parts.driver;
+    let epoch = driver.look_at_node(|node| node.peer().epoch());
+    assert_eq!(epoch.0, 1, "the first leader has its quorum");
 }
 
 #[test]

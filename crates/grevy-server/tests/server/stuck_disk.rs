@@ -33,6 +33,7 @@ pub struct Gate {
     is_shut: Mutex<Option<IsShut>>,
     opened: Condvar,
     has_held: AtomicBool,
+    snapshot_delay: Mutex<Duration>,
 }
 
 impl Gate {
@@ -50,8 +51,12 @@ impl Gate {
 
     /// Holds up the syncs of snapshots, and no others.
     pub fn shut_for_snapshots(&self) {
-        let is_unfinished = |path: &Path| path.to_string_lossy().contains("grevy.snapshot.");
-        *self.is_shut.lock().expect("nobody panics") = Some(is_unfinished);
+        *self.is_shut.lock().expect("nobody panics") = Some(is_unfinished_snapshot);
+    }
+
+    /// Lets each write to a snapshot take this much longer.
+    pub fn slow_down_snapshots(&self, delay: Duration) {
+        *self.snapshot_delay.lock().expect("nobody panics") = delay;
     }
 
     /// Whether a sync has been held up.
@@ -71,6 +76,10 @@ impl Gate {
             is_shut = self.opened.wait(is_shut).expect("nobody panics");
         }
     }
+}
+
+fn is_unfinished_snapshot(path: &Path) -> bool {
+    path.to_string_lossy().contains("grevy.snapshot.")
 }
 
 /// The real disk behind a gate.
@@ -126,6 +135,10 @@ impl File for GatedFile {
             return Err(DiskError::new(DiskOp::Write, &self.2, cause));
         }
         drop(is_full);
+        if is_unfinished_snapshot(&self.2) {
+            let delay = *self.1.snapshot_delay.lock().expect("nobody panics");
+            sleep(delay);
+        }
         self.0.write_at(data, offset)
     }
 

@@ -10,6 +10,7 @@ mod catch_up;
 mod claim;
 mod confirm;
 mod introduce;
+mod patience;
 mod plan;
 mod progress;
 mod relay;
@@ -487,9 +488,7 @@ impl Leader {
         if !common.keep_voters() {
             return;
         }
-        // A ping was due long ago, so this process stood still. Its learners have left it by now, and may
-        // have another leader.
-        if now > self.next_ping + common.silence() {
+        if self.stood_still(common, now) {
             self.deadline = now;
             return;
         }
@@ -521,12 +520,7 @@ impl Leader {
         if self.mode == Mode::Alone {
             return Ok(());
         }
-        if self.phase < Phase::Broadcast && now >= self.deadline {
-            return Err(RoleEnded(format!(
-                "no quorum accepted this server as leader within {} ms (initLimit)",
-                common.timing.init.as_millis()
-            )));
-        }
+        self.check_deadline(common, now)?;
         self.try_promise(common, now);
         self.send_slices(common, now);
         if now < self.next_ping {
@@ -534,6 +528,7 @@ impl Leader {
         }
         self.next_ping = now + common.ping_interval();
         self.ping(common);
+        self.keep_waiting_learners(common, now);
         self.drop_silent(common, now);
         // Learners for which the history was kept may be gone.
         self.pin_history(common);

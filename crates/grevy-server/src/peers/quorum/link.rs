@@ -243,9 +243,10 @@ impl Link {
         self.out.lock().is_ending
     }
 
-    /// Sets how long the other end may be silent from now on.
+    /// Sets how long the other end may be silent, counted from now.
     pub fn set_patience(&self, patience: Duration) {
-        self.silence.lock().patience = patience;
+        let heard = Instant::now();
+        *self.silence.lock() = Silence { heard, patience };
         self.ear_changed.notify_one();
     }
 

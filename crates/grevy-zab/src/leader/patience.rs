@@ -1,0 +1,161 @@
+//! Waiting for a quorum that takes long to get the leader's history.
+//!
+//! A large snapshot may take longer than `initLimit`. Another election would not help then: each
+//! attempt would begin the snapshot anew. The time limit of the learner's connection still holds, and
+//! ends a transfer that stands still.
+
+use super::progress::{Progress, Stage, Transfer};
+use super::{Leader, Phase};
+use crate::common::{Common, RoleEnded};
+use crate::output::Output;
+use crate::time::Time;
+use alloc::format;
+use grevy_proto::ServerId;
+
+impl Leader {
+    /// Ends the role if no quorum has accepted this leader in time. Grants more time instead while a
+    /// snapshot is on its way that will complete the quorum.
+    pub(super) fn check_deadline(
+        &mut self,
+        common: &mut Common,
+        now: Time,
+    ) -> Result<(), RoleEnded> {
+        if self.is_established() || now < self.deadline {
+            return Ok(());
+        }
+        let limit = common.timing.init.as_millis();
+        if !self.lacks_only_snapshots(common) || self.stood_still(common, now) {
+            return Err(RoleEnded(format!(
+                "no quorum accepted this server as leader within {limit} ms (initLimit)"
+            )));
+        }
+        self.deadline = now + common.timing.init;
+        common.note(format!(
+            "no client is served until another server has this leader's snapshot; the transfer \
+             takes longer than {limit} ms (initLimit), and goes on"
+        ));
+        Ok(())
+    }
+
+    /// Whether a ping was due so long ago that the learners have left. They may have another leader by now.
+    pub(super) fn stood_still(&self, common: &Common, now: Time) -> bool {
+        now > self.next_ping + common.silence()
+    }
+
+    /// Whether the quorum is incomplete, and learners that are sent a snapshot will complete it.
+    fn lacks_only_snapshots(&self, common: &Common) -> bool {
+        let supports = |server: ServerId| self.support.contains(&server);
+        let gets_snapshot = |server: ServerId| {
+            self.links.values().any(|learner| {
+                learner.server == Some(server) && learner.transfer == Some(Transfer::Snapshot)
+            })
+        };
+        let members = &common.members;
+        self.phase == Phase::Synchronisation
+            && !members.is_quorum(supports)
+            && members.is_quorum(|server| supports(server) || gets_snapshot(server))
+    }
+
+    /// Keeps the connections of learners that have the history and wait for the others. A learner
+    /// answers no ping before UPTODATE, so its silence means nothing.
+    pub(super) fn keep_waiting_learners(&mut self, common: &mut Common, now: Time) {
+        let timeout = common.silence();
+        let waits = |progress: &Progress| progress.stage == Stage::Synchronised;
+        for (&link, progress) in self.links.iter_mut().filter(|(_, it)| waits(it)) {
+            progress.deadline = now + timeout;
+            common.output(Output::LinkTimeout { link, timeout });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Peer;
+    use crate::output::{LinkId, Output, Part};
+    use crate::testing::{at, elected, introduce, outputs, save};
+    use crate::time::Time;
+    use core::time::Duration;
+    use grevy_proto::quorum::Packet;
+    use grevy_proto::{Epoch, Zxid};
+
+    const LINK: LinkId = LinkId(1);
+
+    fn second(number: u64) -> Time {
+        Time(0) + Duration::from_secs(number)
+    }
+
+    /// Returns a leader whose only learner has a history up to `last_zxid`. `initLimit` is 10 s.
+    fn with_one_learner(last_zxid: Zxid) -> Peer {
+        let mut peer = elected(at(1, 3), at(1, 7));
+        introduce(&mut peer, Time(0), LINK, 1);
+        save(&mut peer);
+        let accepted = Packet::AckEpoch {
+            last_zxid,
+            current_epoch: Some(Epoch(1)),
+        };
+        peer.handle_packet(Time(0), LINK, accepted);
+        save(&mut peer);
+        peer
+    }
+
+    /// Lets the seconds pass. Returns the one in which the server gave up leading.
+    fn gives_up(peer: &mut Peer, mut seconds: impl Iterator<Item = u64>) -> Option<u64> {
+        let looks = |output: &Output| matches!(output, Output::Became(Part::Looking { .. }));
+        seconds.find(|number| {
+            peer.handle_timeout(second(*number));
+            outputs(peer).iter().any(looks)
+        })
+    }
+
+    #[test]
+    fn a_leader_waits_for_a_snapshot_that_completes_its_quorum() {
+        let mut peer = with_one_learner(Zxid::ZERO);
+        peer.snapshot_started(at(1, 7));
+        peer.snapshot_readable(Time(0));
+        assert_eq!(gives_up(&mut peer, 1..=35), None);
+        peer.handle_packet(second(35), LINK, Packet::Ack(at(2, 0)));
+        assert!(peer.leads());
+    }
+
+    #[test]
+    fn a_leader_gives_up_after_its_snapshot_has_broken_off() {
+        let mut peer = with_one_learner(Zxid::ZERO);
+        assert_eq!(gives_up(&mut peer, 1..=15), None);
+        peer.link_lost(second(15), LINK);
+        assert_eq!(gives_up(&mut peer, 16..=35), Some(20));
+    }
+
+    #[test]
+    fn a_leader_that_stood_still_does_not_wait_for_its_snapshot() {
+        let mut peer = with_one_learner(Zxid::ZERO);
+        assert_eq!(gives_up(&mut peer, [1, 60].into_iter()), Some(60));
+    }
+
+    #[test]
+    fn a_learner_with_the_history_may_be_silent_until_the_quorum_is_complete() {
+        let mut peer = with_one_learner(Zxid::ZERO);
+        // Server 7 has no vote, so its acknowledgement completes no quorum.
+        let link = LinkId(7);
+        introduce(&mut peer, Time(0), link, 7);
+        let accepted = Packet::AckEpoch {
+            last_zxid: at(1, 7),
+            current_epoch: Some(Epoch(1)),
+        };
+        peer.handle_packet(Time(0), link, accepted);
+        peer.handle_packet(Time(0), link, Packet::Ack(at(2, 0)));
+        outputs(&mut peer);
+        let timeout = Duration::from_secs(5);
+        for number in 1..=15 {
+            peer.handle_timeout(second(number));
+            let mut renewed = outputs(&mut peer);
+            renewed.retain(|output| matches!(output, Output::LinkTimeout { .. }));
+            assert_eq!(renewed, [Output::LinkTimeout { link, timeout }]);
+        }
+    }
+
+    #[test]
+    fn a_leader_grants_no_more_time_for_a_few_transactions() {
+        let mut peer = with_one_learner(at(1, 5));
+        assert_eq!(gives_up(&mut peer, 1..=35), Some(10));
+    }
+}
