@@ -335,19 +335,20 @@ impl Connection {
 
     /// Answers reads that waited for room in the output, as long as there is any.
     pub fn answer_waiting<W: Watches>(&mut self, view: View<'_, W>) {
-        while self.output.len() < view.config.output_high_water && self.answer_first(view) {}
+        while self.has_waiting_reads() && self.output.len() < view.config.output_high_water {
+            self.answer_first(view);
+        }
     }
 
     /// Answers the oldest request, if it is a read.
-    fn answer_first<W: Watches>(&mut self, view: View<'_, W>) -> bool {
+    fn answer_first<W: Watches>(&mut self, view: View<'_, W>) {
         let Some(read) = self.unanswered.pop_read() else {
-            return false;
+            return;
         };
         let mut reader = Reader::new(&read.frame);
         if let Ok(header) = RequestHeader::decode(&mut reader) {
             self.answer(header, reader, read.received, view);
         }
-        true
     }
 
     /// Reason why the connection is to be closed once the output is sent.
@@ -455,7 +456,9 @@ impl Connection {
         match op {
             Some(op) if is_submitted(op) => {
                 // Reads that waited for room come before it, whether there is room or not.
-                while self.answer_first(view) {}
+                while self.has_waiting_reads() {
+                    self.answer_first(view);
+                }
                 if view.config.audit {
                     let audit = self.audit.get_or_insert_default();
                     audit.ask(session, &self.ids, op, reader.rest());
@@ -557,7 +560,9 @@ impl Connection {
         if !is_needed || self.unanswered.confirms(view.now) {
             return None;
         }
-        while self.answer_first(view) {}
+        while self.has_waiting_reads() {
+            self.answer_first(view);
+        }
         self.unanswered.submit(Submitted {
             xid,
             op: OpCode::Sync,

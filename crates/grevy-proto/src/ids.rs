@@ -1,5 +1,6 @@
 //! Numeric ids: zxids, epochs, servers, sessions and requests.
 
+use crate::fixed::Fixed;
 use crate::jute::{Decode, DecodeError, Encode, Reader};
 use alloc::vec::Vec;
 use core::fmt;
@@ -10,7 +11,16 @@ macro_rules! id {
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
         pub struct $name(pub $repr);
 
+        impl Fixed for $name {
+            const LEN: usize = <$repr>::LEN;
+
+            #[inline]
+            fn put(self, place: &mut [u8]) {
+                self.0.put(place);
+            }
+        }
         impl Encode for $name {
+            #[inline]
             fn encode(&self, out: &mut Vec<u8>) {
                 self.0.encode(out);
             }

@@ -4,6 +4,8 @@
 extern crate alloc;
 
 #[macro_use]
+mod fixed;
+#[macro_use]
 pub mod jute;
 
 pub mod acl;

@@ -6,9 +6,8 @@ use crate::op::OpCode;
 use crate::request::{Check, Create, CreateTtl, Delete, Read, SetData};
 use alloc::vec::Vec;
 
-record! {
+fixed_record! {
     /// The header of each operation and each result.
-    #[derive(Copy)]
     pub struct MultiHeader {
         /// An operation code; -1 for an error result and for the end.
         pub op: i32,

@@ -7,9 +7,8 @@ use crate::stat::Stat;
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
-record! {
+fixed_record! {
     /// The header of every reply and notification.
-    #[derive(Copy)]
     pub struct ReplyHeader {
         /// The request's xid.
         pub xid: Xid,

@@ -2,9 +2,9 @@
 
 use crate::ids::{SessionId, Zxid};
 
-record! {
+fixed_record! {
     /// The metadata of a znode as clients see it; 68 bytes on the wire.
-    #[derive(Copy, Default)]
+    #[derive(Default)]
     pub struct Stat {
         /// The transaction that created the znode.
         pub czxid: Zxid,
@@ -31,9 +31,9 @@ record! {
     }
 }
 
-record! {
+fixed_record! {
     /// The metadata of a znode as servers store it; 60 bytes in a snapshot.
-    #[derive(Copy, Default)]
+    #[derive(Default)]
     pub struct StatPersisted {
         /// The transaction that created the znode.
         pub czxid: Zxid,

@@ -10,9 +10,8 @@ use crate::op::OpCode;
 use alloc::borrow::{Cow, ToOwned};
 use alloc::vec::Vec;
 
-record! {
+fixed_record! {
     /// The header of every transaction; 32 bytes.
-    #[derive(Copy)]
     pub struct TxnHeader {
         /// The session of the client that sent the request.
         pub session: SessionId,
@@ -27,9 +26,8 @@ record! {
     }
 }
 
-record! {
+fixed_record! {
     /// The digest of the whole tree after a transaction; 12 bytes.
-    #[derive(Copy)]
     pub struct TxnDigest {
         /// The algorithm; 2.
         pub version: i32,

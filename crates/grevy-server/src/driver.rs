@@ -189,6 +189,8 @@ impl Driver {
             after,
             ..
         } = call;
+        // Reports lock the node, and then find each reply counted that a client may have.
+        clients.count();
         drop(node);
         self.log.wake();
         clients.deliver();

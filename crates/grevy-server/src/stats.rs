@@ -94,6 +94,55 @@ pub enum Batch {
     Applied,
 }
 
+/// Replies and events that are counted together.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Sent {
+    frames: u64,
+    bytes: u64,
+    event_bytes: u64,
+    replies: u64,
+    /// The times of all replies, in µs.
+    total_latency: u64,
+    /// The time of the last reply, in µs. It stands for all of them in percentiles.
+    last_latency: u64,
+}
+
+impl Sent {
+    /// Takes the difference between two states of a connection. `output`: bytes of its new replies and
+    /// events.
+    pub(crate) fn between(
+        before: &ConnectionStats,
+        after: &ConnectionStats,
+        output: usize,
+    ) -> Self {
+        let frames = after.sent.saturating_sub(before.sent);
+        Self {
+            frames,
+            bytes: if frames > 0 { output as u64 } else { 0 },
+            event_bytes: after.event_bytes.saturating_sub(before.event_bytes),
+            replies: after.replies.saturating_sub(before.replies),
+            total_latency: after.total_latency.saturating_sub(before.total_latency),
+            last_latency: after.last_latency.into(),
+        }
+    }
+
+    /// Adds `more`, unless its replies took another time. Returns whether it is added.
+    pub(crate) fn join(&mut self, more: Self) -> bool {
+        if more.replies > 0 {
+            if self.replies > 0 && self.last_latency != more.last_latency {
+                return false;
+            }
+            self.last_latency = more.last_latency;
+        }
+        self.frames += more.frames;
+        self.bytes += more.bytes;
+        self.event_bytes += more.event_bytes;
+        self.replies += more.replies;
+        self.total_latency += more.total_latency;
+        true
+    }
+}
+
 /// The counters at one time.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Snapshot {
@@ -119,32 +168,34 @@ impl Stats {
         after: &ConnectionStats,
         output: usize,
     ) {
-        let counters = self.threads.local();
         if let Batch::Received { bytes } = batch {
+            let counters = self.threads.local();
             let received = after.received.saturating_sub(before.received);
             counters.received.add(received);
             counters.bytes_received.add(bytes as u64);
         }
-        let sent = after.sent.saturating_sub(before.sent);
-        if sent == 0 {
+        self.count_sent(batch, Sent::between(before, after, output));
+    }
+
+    /// Adds replies and events.
+    pub(crate) fn count_sent(&self, batch: Batch, sent: Sent) {
+        if sent.frames == 0 {
             return;
         }
-        counters.sent.add(sent);
-        counters.bytes_sent.add(output as u64);
-        let events = after.event_bytes.saturating_sub(before.event_bytes);
-        if events > 0 {
-            counters.event_bytes.add(events);
+        let counters = self.threads.local();
+        counters.sent.add(sent.frames);
+        counters.bytes_sent.add(sent.bytes);
+        if sent.event_bytes > 0 {
+            counters.event_bytes.add(sent.event_bytes);
         }
-        let replies = after.replies.saturating_sub(before.replies);
-        if replies == 0 {
+        if sent.replies == 0 {
             return;
         }
-        let latency = after.total_latency.saturating_sub(before.total_latency);
         let times = match batch {
             Batch::Received { .. } => &counters.reads,
             Batch::Applied => &counters.updates,
         };
-        times.add_batch(replies, latency, u64::from(after.last_latency));
+        times.add_batch(sent.replies, sent.total_latency, sent.last_latency);
     }
 
     /// The counters now.
@@ -203,6 +254,36 @@ impl Stats {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_replies_that_took_equally_long_are_counted_together() {
+        let sent = |replies: u64, micros: u32| {
+            let after = ConnectionStats {
+                sent: 1,
+                replies,
+                total_latency: replies * u64::from(micros),
+                last_latency: micros,
+                ..ConnectionStats::default()
+            };
+            Sent::between(&ConnectionStats::default(), &after, 20)
+        };
+        let mut all = Sent::default();
+        assert!(all.join(sent(1, 3_000)) && all.join(sent(1, 3_000)));
+        // An event takes no time, whatever the last reply of its connection took.
+        assert!(all.join(sent(0, 9_000)));
+        assert!(!all.join(sent(1, 9_000)));
+        let stats = Stats::default();
+        stats.count_sent(Batch::Applied, all);
+        let expected = Snapshot {
+            received: 0,
+            sent: 3,
+            min_latency_ms: 3,
+            avg_latency_ms: 3.0,
+            max_latency_ms: 3,
+        };
+        assert_eq!(stats.snapshot(), expected);
+        assert_eq!(stats.sum(|counters| &counters.bytes_sent), 60);
+    }
 
     #[test]
     fn reads_and_updates_add_up() {

@@ -205,6 +205,7 @@ impl Class {
         }
     }
 
+    #[inline]
     fn slot(&self, index: u32, size: usize, len: usize) -> &[u8] {
         let at = index as usize % SLOTS * size;
         &self.chunks[index as usize / SLOTS].bytes[at..at + len]

@@ -152,6 +152,7 @@ impl<'a> Znode<'a> {
     }
 
     /// The kind of the znode.
+    #[inline]
     pub fn kind(&self) -> EphemeralType {
         let owner = self.persisted().ephemeral_owner;
         self.tree.ephemeral_type(owner)

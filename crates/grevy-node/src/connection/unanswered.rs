@@ -107,6 +107,7 @@ impl Unanswered {
         self.confirms_from == Some(now)
     }
 
+    #[inline]
     pub(super) fn submit(&mut self, request: Submitted) {
         self.submitted += 1;
         self.confirmations += usize::from(request.confirms);
@@ -144,6 +145,7 @@ impl Unanswered {
         path
     }
 
+    #[inline]
     pub(super) fn wait(&mut self, read: WaitingRead) {
         self.bytes += read.frame.len();
         self.expected += read.expected;
@@ -151,6 +153,7 @@ impl Unanswered {
     }
 
     /// Takes the oldest request, if the node has it.
+    #[inline]
     pub(super) fn pop_submitted(&mut self) -> Option<Submitted> {
         if self.begins_with_read() {
             return None;
@@ -186,6 +189,7 @@ impl Unanswered {
         Some(read)
     }
 
+    #[inline]
     fn note_end(&mut self) {
         if self.requests.is_empty() {
             self.longest = 0;

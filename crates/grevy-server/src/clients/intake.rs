@@ -18,6 +18,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 const LIMIT: usize = 32 << 20;
 /// Fewer bytes of one connection are not counted and do not wait.
 const SMALL: usize = 16 << 10;
+/// Least change of a connection's bytes that is counted, because all threads share the counter.
+const STEP: usize = SMALL / 4;
 
 /// The requests under way, and those that wait.
 #[derive(Debug, Default)]
@@ -46,7 +48,7 @@ impl Intake {
     /// Updates the bytes that a connection has under way. `counted`: the number at the last call.
     pub fn count(&self, counted: &mut usize, bytes: usize) {
         let bytes = if bytes > SMALL { bytes } else { 0 };
-        if bytes != *counted {
+        if bytes.abs_diff(*counted) >= STEP {
             let difference = bytes.wrapping_sub(*counted);
             self.bytes.fetch_add(difference, Ordering::SeqCst);
             *counted = bytes;

@@ -5,7 +5,7 @@ use crate::clients::client::Client;
 use crate::clients::dispatch::Dispatch;
 use crate::clients::intake::Intake;
 use crate::load::Load;
-use crate::stats::{Batch, Stats};
+use crate::stats::{Batch, Sent, Stats};
 use grevy_node::auth::ip_id;
 use grevy_node::{ClientId, Clients, Connection, Time};
 use grevy_proto::Id;
@@ -185,6 +185,8 @@ pub struct ClientAccess<'a> {
     /// watch would lock it many times.
     map: RefCell<Option<RwLockReadGuard<'a, ById>>>,
     stats: &'a Stats,
+    /// Output that `stats` does not have yet. Counting each reply by itself takes five atomic operations.
+    uncounted: RefCell<Sent>,
     load: &'a Load,
     audit: Option<&'a AuditLog>,
     /// Connections with replies, for which clients wait.
@@ -205,6 +207,7 @@ impl<'a> ClientAccess<'a> {
             clients,
             map: RefCell::default(),
             stats,
+            uncounted: RefCell::default(),
             load,
             audit,
             replied: RefCell::default(),
@@ -232,8 +235,14 @@ impl<'a> ClientAccess<'a> {
         self.at(id, |client| client.peer())
     }
 
+    /// Adds the output so far to the server's counters.
+    pub(crate) fn count(&self) {
+        self.stats.count_sent(Batch::Applied, self.uncounted.take());
+    }
+
     /// Sends the output so far or hands it over: replies before events.
     pub fn deliver(&self) {
+        self.count();
         self.release();
         let replied = self.replied.take();
         match replied.len() <= DIRECT_SENDS {
@@ -263,8 +272,11 @@ impl<'a> ClientAccess<'a> {
         let is_open = wire.conn.closing().is_none();
         let is_idle = !wire.has_output() && is_open;
         let has_replies = wire.conn.stats().replies > before.replies;
-        self.stats
-            .count(Batch::Applied, &before, wire.conn.stats(), output);
+        let sent = Sent::between(&before, wire.conn.stats(), output);
+        if !self.uncounted.borrow_mut().join(sent) {
+            self.stats
+                .count_sent(Batch::Applied, self.uncounted.replace(sent));
+        }
         if !was_idle {
             client.account(&mut wire);
             client.enforce_share(&mut wire);
@@ -298,6 +310,7 @@ impl Clients for ClientAccess<'_> {
     }
 
     fn hurry(&self, id: ClientId) {
+        self.count();
         self.at(id, |client| client.send_now());
     }
 }

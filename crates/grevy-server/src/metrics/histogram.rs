@@ -38,8 +38,9 @@ impl Histogram {
 
     /// Returns the present counts.
     pub fn read(&self) -> Buckets {
-        let counts = self.0.iter().map(|bucket| bucket.load(Relaxed));
-        Buckets(counts.collect()).trimmed()
+        let last = self.0.iter().rposition(|bucket| bucket.load(Relaxed) > 0);
+        let used = &self.0[..last.map_or(0, |last| last + 1)];
+        Buckets(used.iter().map(|bucket| bucket.load(Relaxed)).collect())
     }
 
     /// Resets all counts to 0.

@@ -136,13 +136,17 @@ impl Values {
     }
 
     fn read(&self, scale: u64) -> Distribution {
+        let count = self.count.load(Relaxed);
         Distribution {
             scale,
-            count: self.count.load(Relaxed),
+            count,
             sum: self.sum.load(Relaxed),
             min: self.min.load(Relaxed),
             max: self.max.load(Relaxed),
-            buckets: self.histogram.read(),
+            buckets: match count {
+                0 => Buckets::default(),
+                _ => self.histogram.read(),
+            },
             recent: None,
             percentiles: self.percentiles,
         }

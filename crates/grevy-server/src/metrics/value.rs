@@ -91,19 +91,20 @@ pub fn prometheus_numbers(info: &Info, value: &Value) -> Vec<(String, Number)> {
 
 fn summary(name: &str, values: &Distribution) -> Vec<(String, Number)> {
     let integer = |value: u64| Number::Integer(i64::try_from(value).unwrap_or(i64::MAX));
+    let named = |prefix: &str| [prefix, "_", name].concat();
     let mut numbers = vec![
-        (format!("avg_{name}"), Number::Float(values.avg())),
-        (format!("min_{name}"), integer(values.min())),
-        (format!("max_{name}"), integer(values.max())),
-        (format!("cnt_{name}"), integer(values.count())),
-        (format!("sum_{name}"), integer(values.sum())),
+        (named("avg"), Number::Float(values.avg())),
+        (named("min"), integer(values.min())),
+        (named("max"), integer(values.max())),
+        (named("cnt"), integer(values.count())),
+        (named("sum"), integer(values.sum())),
     ];
     if values.has_percentiles() {
         let quantiles = [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)];
         numbers.extend(quantiles.map(|(prefix, quantile)| {
             // Round down, so that a percentile never exceeds the greatest value.
             let value = values.quantile(quantile).unwrap_or(0.0);
-            (format!("{prefix}_{name}"), Number::Integer(value as i64))
+            (named(prefix), Number::Integer(value as i64))
         }));
     }
     numbers

@@ -43,6 +43,7 @@ impl Table {
     }
 
     /// Finds the id with this hash that `is_it` accepts.
+    #[inline]
     pub(super) fn find(&self, hash: u32, is_it: impl Fn(u32) -> bool) -> Option<u32> {
         if self.entries.is_empty() {
             return None;
