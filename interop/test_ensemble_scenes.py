@@ -420,3 +420,18 @@ def log_from_now(server):
     """Returns a function that returns what the server has logged since this call."""
     start = server.log.stat().st_size
     return lambda: server.log.read_bytes()[start:].decode(errors="replace")
+
+
+def test_a_follower_that_stood_still_says_so_when_it_loses_its_leader(new_ensemble):
+    ensemble = new_ensemble("grevy", "grevy", "grevy").start()
+    leader = ensemble.await_leader()
+    frozen = next(sid for sid in ensemble.ids if sid != leader)
+    said = {sid: log_from_now(ensemble[sid]) for sid in ensemble.ids}
+    ensemble.pause(frozen)
+    try:
+        wait_until(lambda: f"server {frozen} does not follow" in said[leader](), "the leader drops the follower")
+    finally:
+        ensemble.resume(frozen)
+    ended = wait_until(lambda: re.search("quorum connection with .* ended: .*\n", said[frozen]()), "the link ends")
+    assert ended[0].endswith("; this server stood still meanwhile\n")
+    ensemble.await_serving()

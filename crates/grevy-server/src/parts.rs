@@ -159,6 +159,7 @@ impl Parts {
                 parting: AtomicBool::new(false),
                 node: driver.clone() as Arc<dyn Requests>,
                 words: parts.clone() as Weak<dyn Answers>,
+                answering: Default::default(),
             };
             Self {
                 config,

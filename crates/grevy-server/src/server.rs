@@ -324,6 +324,7 @@ impl Server {
             client.abort();
         }
         self.workers.stop();
+        self.parts.serving.answering.stop();
         if let Some(audit) = &driver.audit {
             audit.stop();
         }

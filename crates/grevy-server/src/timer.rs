@@ -59,6 +59,7 @@ fn next_wake(driver: &Driver) -> Instant {
 /// Ends connections that start no session in time, and those that linger. Sums up log lines about
 /// refused and closed connections.
 pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
+    driver.pulse.beat(shared.clock.time());
     loop {
         match shared.backlog.needs_care() {
             true => tokio::time::sleep(BEAT / 10).await,

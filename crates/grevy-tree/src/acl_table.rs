@@ -1,5 +1,6 @@
 //! Stores each distinct access control list once. Source: `ReferenceCountedACLCache`.
 
+use crate::index::Index;
 use crate::permission::{self, AccessList};
 use crate::znode::AclId;
 use alloc::sync::Arc;
@@ -8,7 +9,6 @@ use core::hash::BuildHasher;
 use foldhash::quality::FixedState;
 use grevy_proto::acl::perms;
 use grevy_proto::{Acl, Id};
-use hashbrown::HashTable;
 
 /// The number of the list that lets everybody do everything. The list is neither counted nor
 /// written.
@@ -18,7 +18,7 @@ pub(crate) const OPEN: u32 = 0;
 pub(crate) struct AclTable {
     /// The list with number n is at index n - 1.
     entries: Vec<SharedList>,
-    by_list: HashTable<u32>,
+    by_list: Index,
     vacant: Vec<u32>,
     seed: u64,
     hasher: FixedState,
@@ -30,8 +30,8 @@ pub(crate) struct AclTable {
 struct SharedList {
     /// `None`: the snapshot named this list but did not contain it (or the entry is vacant).
     list: Option<Arc<AccessList>>,
-    /// The hash of the list, so that a growing table need not read all lists.
-    hash: u64,
+    /// The hash under which the index has the list.
+    hash: u32,
     users: u32,
     /// Whether everybody may READ.
     is_public: bool,
@@ -41,7 +41,7 @@ impl AclTable {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             entries: Vec::new(),
-            by_list: HashTable::new(),
+            by_list: Index::default(),
             vacant: Vec::new(),
             seed,
             hasher: FixedState::with_seed(seed),
@@ -52,13 +52,13 @@ impl AclTable {
 
     /// Returns the number of a list and counts one more user.
     pub(crate) fn intern(&mut self, list: &[Acl]) -> u32 {
-        let hash = self.hasher.hash_one(list);
+        let hash = self.hasher.hash_one(list) as u32;
         let entries = &self.entries;
-        let found = self.by_list.find(hash, |&number| {
+        let found = self.by_list.find(hash, |number| {
             let other = entries[number as usize - 1].list.as_deref();
             other.is_some_and(|other| **other == *list)
         });
-        match found.copied() {
+        match found {
             Some(number) => {
                 self.retain(number);
                 number
@@ -66,8 +66,7 @@ impl AclTable {
             None => {
                 let list = AccessList::new(list.to_vec(), self.seed);
                 let number = self.add(Some(Arc::new(list)), hash);
-                let rehash = |&number: &u32| self.entries[number as usize - 1].hash;
-                self.by_list.insert_unique(hash, number, rehash);
+                self.by_list.insert(hash, number);
                 number
             }
         }
@@ -79,7 +78,7 @@ impl AclTable {
         self.add(None, 0)
     }
 
-    fn add(&mut self, list: Option<Arc<AccessList>>, hash: u64) -> u32 {
+    fn add(&mut self, list: Option<Arc<AccessList>>, hash: u32) -> u32 {
         let entry = SharedList {
             is_public: list.as_deref().is_some_and(|list| is_public(list)),
             list,
@@ -116,12 +115,7 @@ impl AclTable {
             return;
         }
         entry.list = None;
-        if let Ok(found) = self
-            .by_list
-            .find_entry(entry.hash, |&other| other == number)
-        {
-            found.remove();
-        }
+        self.by_list.remove(entry.hash, number);
         self.vacant.push(number);
     }
 

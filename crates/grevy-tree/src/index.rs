@@ -1,4 +1,4 @@
-//! Finds znodes by the hash of their paths.
+//! Finds ids by hash: those of znodes and watched paths by the path, and access control lists by their content.
 //!
 //! A table that grows moves all its entries while the tree is locked. One table for ten million znodes would keep
 //! all clients waiting for a tenth of a second. So the index consists of many tables, which grow one by one.

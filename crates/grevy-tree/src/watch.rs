@@ -104,7 +104,6 @@ pub struct WatchTable {
     paths: Paths,
     /// The paths that each watcher watches.
     watchers: Watchers,
-    hasher: FixedState,
     /// The number of entries that the Java server would have in each of its tables.
     in_data_table: usize,
     in_child_table: usize,
@@ -117,8 +116,7 @@ impl WatchTable {
         let hasher = FixedState::with_seed(hash_seed);
         Self {
             paths: Paths::new(hasher.clone()),
-            watchers: HashMap::with_hasher(hasher.clone()),
-            hasher,
+            watchers: HashMap::with_hasher(hasher),
             in_data_table: 0,
             in_child_table: 0,
         }
@@ -145,7 +143,7 @@ impl WatchTable {
                 paths: PathSet::One(id),
                 long: 0,
             });
-            watched.paths.insert(id, &self.hasher);
+            watched.paths.insert(id);
             watched.long += long(path);
         }
         self.account(id, old, new);

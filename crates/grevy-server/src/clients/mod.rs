@@ -1,6 +1,7 @@
 //! Serves clients: from the port where they connect to the thread that answers them.
 
 pub mod address;
+pub mod answering;
 pub mod backlog;
 pub mod client;
 pub mod deadlines;

@@ -1,6 +1,7 @@
 //! The parts of the server that serving clients takes.
 
 use super::address::ClientPort;
+use super::answering::Answering;
 use super::backlog::Backlog;
 use super::client::Client;
 use super::deadlines::Deadlines;
@@ -73,6 +74,8 @@ pub struct Shared {
     pub node: Arc<dyn Requests>,
     /// The answers to four-letter words. They can tell of the whole server.
     pub words: Weak<dyn Answers>,
+    /// The threads that make these answers.
+    pub answering: Answering,
 }
 
 impl Shared {

@@ -137,6 +137,15 @@ impl Word {
         }
     }
 
+    /// Whether the answer may take seconds: it waits for the disk, or looks at all watches or ephemeral
+    /// znodes.
+    pub(super) fn takes_long(self) -> bool {
+        matches!(
+            self,
+            Self::Dirs | Self::Dump | Self::Wchc | Self::Wchp | Self::Wchs
+        )
+    }
+
     /// Whether the word is refused while the server does not serve.
     pub fn needs_service(self) -> bool {
         !matches!(

@@ -80,6 +80,10 @@ impl Events for Driver {
         self.with_node(|node, _| node.snapshot_without_room(now, link));
     }
 
+    fn has_just_stood_still(&self) -> bool {
+        self.pulse.has_just_stood_still(self.clock.time())
+    }
+
     fn link_lost(&self, link: LinkId) {
         let now = self.clock.now();
         self.with_node(|node, _| node.link_lost(now, link));

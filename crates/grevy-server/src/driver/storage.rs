@@ -76,6 +76,10 @@ impl Reports for Driver {
         self.with_node(|node, _| node.snapshot_done(now, written));
     }
 
+    fn has_just_stood_still(&self) -> bool {
+        self.pulse.has_just_stood_still(self.clock.time())
+    }
+
     fn files_lost(&self) {
         self.with_node(|node, _| node.files_lost(&mut self.tree.write()));
     }

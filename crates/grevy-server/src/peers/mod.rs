@@ -93,4 +93,8 @@ pub trait Events: Send + Sync {
     fn snapshot_without_room(&self, link: LinkId, why: String);
     /// A known link has ended without being hung up.
     fn link_lost(&self, link: LinkId);
+    /// Whether the whole process stood still until a moment ago. Then a lost link says nothing about its other end.
+    fn has_just_stood_still(&self) -> bool {
+        false
+    }
 }

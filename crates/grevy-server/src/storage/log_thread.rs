@@ -343,9 +343,12 @@ fn commit(shared: &Arc<Shared>, log: &mut Log, unsynced: Option<Unsynced>) -> Re
     shared.metrics.batch_size.add(entries);
     if took > shared.config.storage.slow_sync {
         shared.slow_syncs.add(1);
+        let cause = match shared.node.has_just_stood_still() {
+            true => "this server stood still meanwhile",
+            false => "is the disk shared or failing?",
+        };
         warn!(
-            "syncing the log took {} ms, which delays every write (fsync.warningthresholdms); \
-             is the disk shared or failing?",
+            "syncing the log took {} ms, which delays every write (fsync.warningthresholdms); {cause}",
             took.as_millis()
         );
     }

@@ -51,6 +51,10 @@ pub trait Reports: Send + Sync {
     fn is_snapshot_superseded(&self) -> bool {
         false
     }
+    /// Whether the whole process stood still until a moment ago. Then a slow sync says nothing about the disk.
+    fn has_just_stood_still(&self) -> bool {
+        false
+    }
     /// Nothing can be written any more.
     fn storage_failed(&self, why: String);
     /// Returns which history this is and who must agree on it.

@@ -2,10 +2,12 @@
 
 use crate::client::Client;
 use crate::template::assert_fits;
-use crate::test_server::TestServer;
+use crate::test_server::{PATIENCE, TestServer};
 use grevy_proto::{ErrorCode, OpCode};
 use grevy_server::config::FourLetterWords;
 use serde_json::Value;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 
 const ALL: &str = "4lw.commands.whitelist=*\n";
 const VERSION: &str = "3.9.5-grevy-*, built on @-@-@ @:@ UTC";
@@ -230,6 +232,56 @@ fn a_long_answer_comes_whole() {
     let answer = server.word(b"icfg");
     assert_eq!(answer.len(), server.parts.initial_text.len());
     assert!(answer.ends_with(&filler));
+}
+
+/// Connects and sends a word, without waiting for the answer.
+fn ask(server: &TestServer, word: &str) -> TcpStream {
+    let mut stream = TcpStream::connect(server.address).expect("a connection");
+    stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
+    stream.write_all(word.as_bytes()).expect("it is sent");
+    stream
+}
+
+fn answer(mut stream: TcpStream) -> String {
+    let mut text = String::new();
+    stream.read_to_string(&mut text).expect("an answer");
+    text
+}
+
+#[test]
+fn words_that_wait_for_the_node_hold_up_no_reads() {
+    let server = TestServer::new("words-beside-reads", ALL);
+    // Each worker gets clients and words.
+    let count = 2 * std::thread::available_parallelism().map_or(1, usize::from);
+    let mut clients: Vec<_> = (0..count)
+        .map(|_| Client::connect(server.address))
+        .collect();
+    let asked = server.parts.driver.look_at_node(|_| {
+        let asked: Vec<_> = (0..count).map(|_| ask(&server, "srvr")).collect();
+        let are_there = || server.parts.serving.clients.all().len() == 2 * count;
+        server.wait_until(are_there, "the workers have the connections");
+        for client in &mut clients {
+            assert_eq!(client.get("/"), ErrorCode::Ok);
+        }
+        asked
+    });
+    for stream in asked {
+        assert!(answer(stream).contains("Mode: standalone"));
+    }
+}
+
+#[test]
+fn a_health_check_does_not_wait_for_a_report_on_watches() {
+    let server = TestServer::new("words-beside-words", ALL);
+    let report = server.parts.serving.watches.with(|_| {
+        let report = ask(&server, "wchs");
+        let clients = &server.parts.serving.clients;
+        let is_asked = || clients.all().iter().any(|client| client.is_paused());
+        server.wait_until(is_asked, "the report is asked for");
+        assert_eq!(answer(ask(&server, "ruok")), "imok");
+        report
+    });
+    assert!(answer(report).starts_with("0 connections watching 0 paths"));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Watched paths, each stored once with its watches.
 
 use super::{Modes, WatcherId};
+use crate::index::Index;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::hash::{BuildHasher, Hasher};
@@ -31,7 +32,7 @@ struct Watched {
     path: Box<str>,
     watches: Watches,
     recursive: u32,
-    /// A hash of the path, so that a growing table need not read all paths again.
+    /// The hash under which the index has the path.
     hash: u32,
 }
 
@@ -40,7 +41,7 @@ pub(super) struct Paths {
     watched: Vec<Watched>,
     /// Unused numbers.
     free: Vec<PathId>,
-    index: HashTable<PathId>,
+    index: Index,
     /// The numbers of recursively watched paths, each with its hash by [`hashes`].
     recursive: HashTable<(u64, PathId)>,
     hasher: FixedState,
@@ -51,7 +52,7 @@ impl Paths {
         Self {
             watched: Vec::new(),
             free: Vec::new(),
-            index: HashTable::new(),
+            index: Index::default(),
             recursive: HashTable::new(),
             hasher,
         }
@@ -62,15 +63,13 @@ impl Paths {
     }
 
     fn hash(&self, path: &str) -> u32 {
-        self.hasher.hash_one(path) as u32
+        let hash = self.hasher.hash_one(path);
+        (hash ^ (hash >> 32)) as u32
     }
 
     fn find_hashed(&self, hash: u32, path: &str) -> Option<PathId> {
-        let is_it = |id: &PathId| {
-            let watched = &self.watched[id.0 as usize];
-            watched.hash == hash && &*watched.path == path
-        };
-        self.index.find(spread(hash), is_it).copied()
+        let is_it = |id| self.path(PathId(id)) == path;
+        self.index.find(hash, is_it).map(PathId)
     }
 
     /// Returns the path's number. A new path has no watches yet; the caller must add one.
@@ -86,9 +85,7 @@ impl Paths {
         });
         let new = &mut self.watched[id.0 as usize];
         (new.path, new.hash) = (path.into(), hash);
-        let watched = &self.watched;
-        let hash_of = |id: &PathId| spread(watched[id.0 as usize].hash);
-        self.index.insert_unique(spread(hash), id, hash_of);
+        self.index.insert(hash, id.0);
         id
     }
 
@@ -146,10 +143,7 @@ impl Paths {
             return;
         }
         let watched = core::mem::take(&mut self.watched[id.0 as usize]);
-        let hash = spread(watched.hash);
-        if let Ok(entry) = self.index.find_entry(hash, |found| *found == id) {
-            entry.remove();
-        }
+        self.index.remove(watched.hash, id.0);
         self.free.push(id);
     }
 
@@ -182,11 +176,6 @@ fn hashes(hasher: &FixedState, path: &str) -> impl Iterator<Item = (usize, u64)>
         state.write(name.as_bytes());
         (end, state.finish())
     })
-}
-
-/// Makes a hash for a table, which uses the first and the last bits, from a shorter one.
-fn spread(hash: u32) -> u64 {
-    u64::from(hash) << 32 | u64::from(hash)
 }
 
 fn whole_hash(hasher: &FixedState, path: &str) -> u64 {

@@ -2,25 +2,21 @@
 
 use super::path::PathId;
 use alloc::boxed::Box;
-use foldhash::fast::FixedState;
-use hashbrown::HashSet;
+use alloc::collections::BTreeSet;
 
 /// A set that is never empty. A single path, the usual case, needs no allocation: one event may
-/// remove thousands of such sets.
+/// remove thousands of such sets. Many paths are in a tree, because a hash table moves all of them when it grows.
 pub(super) enum PathSet {
     One(PathId),
-    Many(Box<HashSet<PathId, FixedState>>),
+    #[expect(clippy::box_collection, reason = "most watchers have one path")]
+    Many(Box<BTreeSet<PathId>>),
 }
 
 impl PathSet {
-    pub(super) fn insert(&mut self, id: PathId, hasher: &FixedState) {
+    pub(super) fn insert(&mut self, id: PathId) {
         match self {
             Self::One(other) if *other == id => {}
-            Self::One(other) => {
-                let mut both = HashSet::with_hasher(hasher.clone());
-                both.extend([*other, id]);
-                *self = Self::Many(Box::new(both));
-            }
+            Self::One(other) => *self = Self::Many(Box::new([*other, id].into())),
             Self::Many(ids) => {
                 ids.insert(id);
             }
@@ -38,7 +34,7 @@ impl PathSet {
         }
     }
 
-    /// The paths in arbitrary order.
+    /// The paths in ascending order of their numbers.
     pub(super) fn into_iter(self) -> Box<dyn ExactSizeIterator<Item = PathId> + Send> {
         match self {
             Self::One(id) => Box::new(core::iter::once(id)),

@@ -1,7 +1,9 @@
 //! Requests that take long. The worker hands them over to another thread, and serves its other
 //! connections meanwhile. The connection itself is served again afterwards.
 
+use super::serve::State;
 use super::{Client, Sent, Serve, answer_len};
+use crate::clients::word::Word;
 use grevy_node::{Connection, Time, View};
 use grevy_proto::{OpCode, SessionId};
 use std::task::{Context, Poll};
@@ -53,6 +55,14 @@ impl Serve {
         self.client.shared.node.do_apart(work, is_write);
     }
 
+    /// Has another thread answer a four-letter word.
+    pub(super) fn ask_apart(&mut self, word: Word) {
+        self.state = State::Asked;
+        self.client.pause();
+        let answering = &self.client.shared.answering;
+        answering.ask(self.client.clone(), word);
+    }
+
     /// Whether the received bytes are still with the other thread. Takes them back if not.
     pub(super) fn is_still_away(&mut self) -> bool {
         if !self.is_away {
@@ -83,6 +93,16 @@ impl Serve {
 }
 
 impl Client {
+    /// Answers a four-letter word, unless the connection has ended. Its task sends the answer.
+    pub(in crate::clients) fn answer_word(&self, word: Word) {
+        let is_over = self.wire().is_over;
+        if !is_over && let Some(words) = self.shared.words.upgrade() {
+            let answer = words.answer(word, self.peer);
+            *self.wire().conn.output() = answer.into_bytes();
+        }
+        self.resume();
+    }
+
     /// Handles the first of the received requests, which has waited since `since`. Returns the rest to
     /// the connection's task.
     #[expect(

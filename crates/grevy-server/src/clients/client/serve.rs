@@ -61,6 +61,8 @@ pub(super) enum State {
     /// Nothing received: a four-letter word may come.
     Fresh,
     Serving,
+    /// Another thread makes the answer to a four-letter word.
+    Asked,
     /// A four-letter word is answered. Nothing more is sent after the answer.
     Answered,
     /// All output and the end of the stream are sent. Input is received and dropped, so that the
@@ -140,6 +142,12 @@ impl Serve {
         loop {
             if self.client.aborted.load(Ordering::Relaxed) {
                 return Poll::Ready(Ok(()));
+            }
+            if self.state == State::Asked {
+                if self.client.is_paused() {
+                    return Poll::Pending;
+                }
+                self.state = State::Answered;
             }
             if self.is_still_away() {
                 self.send_away(cx);
@@ -352,10 +360,7 @@ impl Serve {
             match Word::parse(bytes, |word| words.allows(word)) {
                 Parsed::NotYet => return Ok(0),
                 Parsed::Word(word) => {
-                    let client = &self.client;
-                    let words = client.shared.words.upgrade();
-                    let answer = words.map(|words| words.answer(word, client.peer));
-                    self.answer(&answer.unwrap_or_default());
+                    self.ask_apart(word);
                     return Ok(bytes.len());
                 }
                 Parsed::None => {

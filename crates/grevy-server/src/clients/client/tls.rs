@@ -201,7 +201,9 @@ impl Serve {
                         self.take(plain, now)?;
                     }
                     // The answer to a four-letter word is sent first.
-                    match received.has_ended && self.state != State::Answered {
+                    match received.has_ended
+                        && !matches!(self.state, State::Asked | State::Answered)
+                    {
                         true => Err(io::ErrorKind::UnexpectedEof.into()),
                         false => Ok(()),
                     }

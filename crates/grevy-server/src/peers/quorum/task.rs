@@ -61,7 +61,12 @@ impl Task {
         // If the node hung up, it has forgotten the link already.
         if !link.is_hung_up() {
             let why = explain_end(&ended).unwrap_or_else(|| ended.to_string());
-            info!("quorum connection with {} ended: {why}", link.address());
+            let cause = match self.events.has_just_stood_still() {
+                true => "; this server stood still meanwhile",
+                false => "",
+            };
+            let address = link.address();
+            info!("quorum connection with {address} ended: {why}{cause}");
             self.events.link_lost(link.id());
         }
     }

@@ -1,0 +1,70 @@
+//! The threads that answer four-letter words.
+//!
+//! A word may wait for the node, or list a million watches. A worker would serve none of its other
+//! connections meanwhile. Long words have a thread of their own, so that health checks do not wait for them.
+
+use super::client::Client;
+use super::word::Word;
+use parking_lot::Mutex;
+use std::io;
+use std::sync::Arc;
+use std::sync::mpsc::{self, Sender};
+use std::thread::{self, JoinHandle};
+use tracing::warn;
+
+/// The two threads. Each starts with its first word.
+#[derive(Debug, Default)]
+pub struct Answering {
+    short: Mutex<Option<Thread>>,
+    long: Mutex<Option<Thread>>,
+}
+
+#[derive(Debug)]
+struct Thread {
+    asked: Sender<(Arc<Client>, Word)>,
+    handle: JoinHandle<()>,
+}
+
+impl Thread {
+    fn start(name: &str) -> io::Result<Self> {
+        let (asked, words) = mpsc::channel::<(Arc<Client>, Word)>();
+        let answer_all = move || {
+            for (client, word) in words {
+                client.answer_word(word);
+            }
+        };
+        let handle = thread::Builder::new().name(name.to_owned());
+        let handle = handle.spawn(answer_all)?;
+        Ok(Self { asked, handle })
+    }
+}
+
+impl Answering {
+    /// Has a word answered, after all earlier ones of its thread.
+    pub(super) fn ask(&self, client: Arc<Client>, word: Word) {
+        let (mut thread, name) = match word.takes_long() {
+            true => (self.long.lock(), "long-words"),
+            false => (self.short.lock(), "words"),
+        };
+        if thread.is_none() {
+            let tell = |error: &io::Error| {
+                warn!("cannot start the thread {name}: {error}; check the limit of processes");
+            };
+            *thread = Thread::start(name).inspect_err(tell).ok();
+        }
+        match &*thread {
+            // Sending cannot fail: the thread ends only after this sender is gone.
+            Some(thread) => drop(thread.asked.send((client, word))),
+            None => client.answer_word(word),
+        }
+    }
+
+    /// Ends the threads. Call this after the workers have ended, so that no word is left to answer.
+    pub fn stop(&self) {
+        let threads = [&self.short, &self.long].map(|thread| thread.lock().take());
+        for Thread { asked, handle } in threads.into_iter().flatten() {
+            drop(asked);
+            let _ = handle.join();
+        }
+    }
+}
