@@ -12,6 +12,7 @@ use crate::reply;
 use crate::time::{Now, Time};
 use crate::watches::Watches;
 use alloc::vec::Vec;
+use core::cell::Cell;
 use core::time::Duration;
 use grevy_proto::txn::{DIGEST_VERSION, Txn, TxnDigest, TxnEntry, TxnHeader, path_of};
 use grevy_proto::{Decode, Encode, ErrorCode, OpCode, SessionId, Xid, Zxid};
@@ -25,6 +26,10 @@ const AHEAD: usize = 32;
 /// Most changes that are made before others may read the tree. Small in builds with assertions, so
 /// that tests and simulations often meet half applied transactions.
 const SLICE: usize = if cfg!(debug_assertions) { 1 } else { 1024 };
+/// Changes after which the slice may end early.
+const STEP: usize = if SLICE < 32 { SLICE } else { 32 };
+/// Finding this many watchers takes about as long as a change.
+const WATCHERS: usize = 32;
 /// A whole transaction with its reply takes as long as this many changes of a long one, or longer.
 const TXN: usize = 4;
 /// An entry that is longer is decoded without the tree, in bytes.
@@ -330,6 +335,8 @@ impl Node {
         let with_ttl = access.tree().ttl_znodes_count();
         let mut progress = Progress::default();
         let mut changes = 0;
+        // Work since others could read, in changes.
+        let work = Cell::new(0);
         let mut note = |change: Change<'_>| {
             changes += 1;
             if audits && change.kind == ChangeKind::Deleted {
@@ -340,13 +347,18 @@ impl Node {
                     outcome: Outcome::Success,
                 }));
             }
-            events.note(change, &self.config, watches);
+            let watchers = events.note(change, &self.config, watches);
+            work.set(work.get() + watchers / WATCHERS);
         };
         let applied = loop {
             let tree = access.tree();
-            match tree.apply_slice(header, txn, &mut progress, SLICE, &mut note) {
-                Some(applied) => break applied,
-                None => access.apart(|| ()),
+            if let Some(applied) = tree.apply_slice(header, txn, &mut progress, STEP, &mut note) {
+                break applied;
+            }
+            work.set(work.get() + STEP);
+            if work.get() >= SLICE {
+                work.set(0);
+                access.apart(|| ());
             }
         };
         // A new access control list leaves no trace by which others could tell the change.

@@ -4,6 +4,9 @@
 //! hearing of it. The client that made the change gets its event and its reply first, because there
 //! may be thousands of others. If there are very many events, its reply comes last: others may read
 //! between two events, but nobody the new state before all are sent.
+//!
+//! Each watcher gets all of its events together. Going from event to event took twenty times as long for
+//! a thousand changes with a thousand watchers.
 
 use crate::clients::Clients;
 use crate::config::NodeConfig;
@@ -12,6 +15,7 @@ use crate::exclusive::Exclusive;
 use crate::watches::Watches;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::Range;
 use grevy_proto::Zxid;
 use grevy_proto::acl::perms;
 use grevy_proto::event::{EventType, encode_notification};
@@ -21,6 +25,11 @@ use grevy_tree::watch::WatcherId;
 
 /// Number of watchers from which on the writer's reply is sent ahead of their events.
 const MANY: usize = 100;
+/// Most connections that get events before others may read the tree.
+const CONNECTIONS_AT_ONCE: usize = 1024;
+/// Bytes of a watcher's events that are sent before more are added. Otherwise, events would take up memory
+/// faster than other threads can send them.
+const BURST: usize = 16 << 10;
 
 /// Events to send, in order.
 pub(crate) struct Events {
@@ -46,8 +55,13 @@ impl Events {
         }
     }
 
-    /// Records the watchers of a change.
-    pub(crate) fn note(&mut self, change: Change<'_>, config: &NodeConfig, watches: &impl Watches) {
+    /// Records the watchers of a change. Returns the number of new events, counted for each watcher.
+    pub(crate) fn note(
+        &mut self,
+        change: Change<'_>,
+        config: &NodeConfig,
+        watches: &impl Watches,
+    ) -> usize {
         let before = self.events.len();
         watches.with(|table| {
             table.trigger(change.kind, change.path, &mut |watcher, kind, path| {
@@ -72,6 +86,7 @@ impl Events {
                 });
             });
         });
+        self.events[before..].iter().map(|e| e.watchers.len()).sum()
     }
 
     /// The events, each with its number of watchers.
@@ -107,7 +122,9 @@ impl Events {
 
     /// Sends the events to all remaining watchers.
     pub(crate) fn tell(&mut self, config: &NodeConfig, clients: &impl Clients) {
-        self.tell_with(config, clients, || ());
+        if !self.events.is_empty() {
+            self.tell_with(&self.by_watcher(), config, clients, || ());
+        }
     }
 
     /// Sends the events to all watchers. Others may read the tree after some events, so it must be
@@ -118,22 +135,75 @@ impl Events {
         clients: &impl Clients,
         access: &mut impl Exclusive,
     ) {
-        self.tell_with(config, clients, || access.apart(|| ()));
+        let all = match self.events.len() {
+            // The watchers of one event are in order already.
+            1 => self.by_watcher(),
+            _ => access.apart(|| self.by_watcher()),
+        };
+        self.tell_with(&all, config, clients, || access.apart(|| ()));
     }
 
-    fn tell_with(&mut self, config: &NodeConfig, clients: &impl Clients, mut pause: impl FnMut()) {
-        let mut sent = 0;
-        for event in self.events.drain(..) {
-            for WatcherId(client) in &event.watchers {
-                if sent >= config.events_at_once {
-                    sent = 0;
+    /// Returns what each watcher is to get, in ascending order of watchers and then of events.
+    fn by_watcher(&self) -> Vec<Delivery> {
+        let (mut all, mut start) = (Vec::new(), 0);
+        for run in self.events.chunk_by(|a, b| a.watchers == b.watchers) {
+            let events = start..start + run.len() as u32;
+            start = events.end;
+            all.extend(run[0].watchers.iter().map(|&watcher| Delivery {
+                watcher,
+                events: events.clone(),
+            }));
+        }
+        all.sort_by_key(|delivery| delivery.watcher);
+        all
+    }
+
+    fn tell_with(
+        &mut self,
+        all: &[Delivery],
+        config: &NodeConfig,
+        clients: &impl Clients,
+        mut pause: impl FnMut(),
+    ) {
+        let events = core::mem::take(&mut self.events);
+        let (mut sent, mut connections) = (0, 0);
+        for own in all.chunk_by(|a, b| a.watcher == b.watcher) {
+            let client = ClientId(own[0].watcher.0);
+            let places = own.iter().flat_map(|delivery| delivery.events.clone());
+            let mut left = places.map(|place| &events[place as usize]).peekable();
+            while left.peek().is_some() {
+                if sent >= config.events_at_once || connections >= CONNECTIONS_AT_ONCE {
+                    (sent, connections) = (0, 0);
                     pause();
                 }
-                sent += 1;
-                clients.with(ClientId(*client), |c| event.send(self.zxid, config, c));
+                connections += 1;
+                let mut bytes = 0;
+                let send_some = |connection: &mut Connection| {
+                    for event in left.by_ref() {
+                        event.send(self.zxid, config, connection);
+                        bytes += event.frame.len();
+                        sent += 1;
+                        if bytes >= BURST || sent >= config.events_at_once {
+                            break;
+                        }
+                    }
+                };
+                if clients.with(client, send_some).is_none() {
+                    break;
+                }
+                if bytes >= BURST {
+                    clients.hurry(client);
+                }
             }
         }
     }
+}
+
+/// Events in a row for one watcher.
+struct Delivery {
+    watcher: WatcherId,
+    /// Their places in the list of all events.
+    events: Range<u32>,
 }
 
 impl Event {

@@ -13,6 +13,7 @@ use crate::node::{Node, Queued};
 use crate::output::{Output, Service};
 use crate::request::{Asker, Request};
 use crate::session_clock::SessionClock;
+use crate::sessions::AT_ONCE;
 use crate::time::{Now, Time};
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -198,7 +199,7 @@ impl Node {
     }
 
     pub(crate) fn expire_local(&mut self, now: Now, clients: &impl Clients) {
-        for (session, client) in self.local.clock.end_unheard(now.time, clients) {
+        for (session, client) in self.local.clock.end_unheard(now.time, AT_ONCE, clients) {
             self.local.closing.remove(&session);
             self.outputs.push_back(Output::Expired(session));
             if let Some(client) = client {

@@ -10,6 +10,7 @@ use crate::connection::{ClientId, CloseReason, Connect};
 use crate::node::Node;
 use crate::output::{Output, Service};
 use crate::session_clock::SessionClock;
+use crate::sessions::AT_ONCE;
 use crate::time::{Now, Time};
 use crate::watches::Watches;
 use alloc::collections::VecDeque;
@@ -146,7 +147,7 @@ impl Node {
 
     pub(crate) fn expire_read_only(&mut self, now: Now, clients: &impl Clients) {
         let clock = &mut self.read_only.clock;
-        for (session, client) in clock.end_unheard(now.time, clients) {
+        for (session, client) in clock.end_unheard(now.time, AT_ONCE, clients) {
             if let Some(client) = client {
                 let reason = CloseReason::SessionExpired(session);
                 clients.with(client, |c| c.close(reason));

@@ -381,14 +381,15 @@ impl SessionClock {
         }
     }
 
-    /// Ends the sessions that nobody has heard, and returns them. Only for sessions that no other
-    /// server knows.
+    /// Looks at the first sessions whose deadline has come, at most `most`. Ends those that nobody has heard,
+    /// and returns them. Only for sessions that no other server knows.
     pub(crate) fn end_unheard(
         &mut self,
         now: Time,
+        most: usize,
         clients: &impl Clients,
     ) -> Vec<(SessionId, Option<ClientId>)> {
-        let ended = self.unheard(now, usize::MAX, clients, &BTreeMap::new());
+        let ended = self.unheard(now, most, clients, &BTreeMap::new());
         for (session, _) in &ended {
             self.remove(*session);
         }

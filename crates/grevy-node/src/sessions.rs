@@ -23,7 +23,7 @@ pub(crate) const LOW: i64 = (1 << 56) - 1;
 
 /// Expired sessions and their ephemeral znodes are ended in one call until there are this many. The
 /// next call follows at once, but others have their turn in between.
-const AT_ONCE: usize = if cfg!(debug_assertions) { 4 } else { 512 };
+pub(crate) const AT_ONCE: usize = if cfg!(debug_assertions) { 4 } else { 512 };
 
 /// A client that resumes a session at a learner.
 #[derive(Debug, Clone, Copy)]
@@ -320,7 +320,7 @@ impl Node {
         let mut heard = core::mem::take(&mut self.also_heard);
         let since = self.reported;
         let is_heard = |client: ClientId, timeout: u32| {
-            let last = clients.with(client, |c| c.heard()).unwrap_or_default();
+            let last = clients.last_frame(client).unwrap_or_default();
             // Clients send something three times per timeout. After a longer silence, frames may
             // wait unread.
             let half = Duration::from_millis(u64::from(timeout / 2));

@@ -1,6 +1,6 @@
 //! Stores each distinct access control list once. Source: `ReferenceCountedACLCache`.
 
-use crate::index::Index;
+use crate::index::{Index, shorten};
 use crate::permission::{self, AccessList};
 use crate::znode::AclId;
 use alloc::sync::Arc;
@@ -52,7 +52,7 @@ impl AclTable {
 
     /// Returns the number of a list and counts one more user.
     pub(crate) fn intern(&mut self, list: &[Acl]) -> u32 {
-        let hash = self.hasher.hash_one(list) as u32;
+        let hash = shorten(self.hasher.hash_one(list));
         let entries = &self.entries;
         let found = self.by_list.find(hash, |number| {
             let other = entries[number as usize - 1].list.as_deref();

@@ -105,6 +105,7 @@ impl Tree {
             Txn::CloseSession(paths) => {
                 let rest = &paths.as_deref().unwrap_or_default()[progress.deleted..];
                 let slice = &rest[..rest.len().min(most)];
+                self.warm(slice.iter().map(|path| path.as_bytes()));
                 for path in slice {
                     // Ignore paths that no longer exist.
                     progress.lacked_one |= self.delete(path, header.zxid, changes).is_err();

@@ -27,9 +27,13 @@ impl PathHasher {
     pub(crate) fn hash(&self, path: &[u8]) -> u32 {
         let mut hasher = self.0.build_hasher();
         hasher.write(path);
-        let hash = hasher.finish();
-        (hash ^ (hash >> 32)) as u32
+        shorten(hasher.finish())
     }
+}
+
+/// Makes a hash for the index from a longer one.
+pub(crate) fn shorten(hash: u64) -> u32 {
+    (hash ^ (hash >> 32)) as u32
 }
 
 /// Returns the number of the table for a hash.

@@ -55,7 +55,14 @@ impl Tree {
 
     /// Returns all quotas, in order of their paths.
     pub fn quotas(&self) -> impl Iterator<Item = Quota<'_>> {
-        self.quotas.0.iter().map(|path| self.describe(path))
+        self.quotas_after("")
+    }
+
+    /// Returns the quotas whose paths come after this one, in order.
+    pub fn quotas_after(&self, path: &str) -> impl Iterator<Item = Quota<'_>> + use<'_> {
+        let later = (Bound::Excluded(path), Bound::Unbounded);
+        let paths = self.quotas.0.range::<str, _>(later);
+        paths.map(|path| self.describe(path))
     }
 
     fn describe<'a>(&'a self, path: &'a str) -> Quota<'a> {

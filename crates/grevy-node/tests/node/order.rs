@@ -3,9 +3,9 @@
 
 use crate::world;
 use crate::world::World;
-use grevy_node::{NodeConfig, Shell as _};
+use grevy_node::{ClientId, NodeConfig, Shell as _};
 use grevy_proto::acl::perms;
-use grevy_proto::request::{Create, PathOnly};
+use grevy_proto::request::{Create, PathOnly, WatchOf};
 use grevy_proto::{Acl, OpCode, Zxid};
 use grevy_tree::Backup;
 
@@ -124,6 +124,65 @@ fn very_many_events_come_before_anybody_reads_the_change() {
         }
         assert_eq!(world.received(*client), expected);
     }
+}
+
+/// Has a new session create these ephemeral znodes. Returns its connection.
+fn owner_of(world: &mut World, paths: &[String]) -> ClientId {
+    let (owner, _) = world.connect();
+    for path in paths {
+        world.create(owner, path, 1);
+        world.sync();
+    }
+    owner
+}
+
+/// Connects a client that watches these paths recursively.
+fn watcher_of(world: &mut World, paths: &[&String]) -> ClientId {
+    let (watcher, _) = world.connect();
+    for path in paths {
+        let path = path.as_str().into();
+        world.send(watcher, OpCode::AddWatch, &WatchOf { path, kind: 1 });
+    }
+    world.take_output(watcher);
+    watcher
+}
+
+#[test]
+fn each_watcher_gets_its_own_events_of_a_transaction_in_order() {
+    for events_at_once in [1, 3, 100] {
+        let mut world = World::with(NodeConfig {
+            events_at_once,
+            ..NodeConfig::default()
+        });
+        let paths = ["/a", "/b", "/c", "/d", "/e"].map(String::from);
+        let owner = owner_of(&mut world, &paths);
+        let [a, b, c, d, e] = &paths;
+        // The first two events have the same watchers, and so have the last two.
+        let wishes = [&[a, b, d, e][..], &[c], &[a, b, c, d, e], &[d, e]];
+        let watchers = wishes.map(|paths| watcher_of(&mut world, paths));
+        world.send(owner, OpCode::CloseSession, &());
+        world.sync();
+        let zxid = world.tree.last_zxid();
+        for (watcher, paths) in watchers.into_iter().zip(wishes) {
+            let expected = paths.iter().map(|path| format!("event 2 {path} @{zxid}"));
+            assert_eq!(world.received(watcher), expected.collect::<Vec<_>>());
+        }
+    }
+}
+
+#[test]
+fn many_events_for_one_watcher_are_sent_before_more_are_added() {
+    let mut world = World::new();
+    // Four of these events are a burst.
+    let paths = (0..9).map(|number| format!("/{number}{}", "x".repeat(4096)));
+    let owner = owner_of(&mut world, &paths.collect::<Vec<_>>());
+    let watchers = [(); 2].map(|()| watcher_of(&mut world, &[&"/".to_owned()]));
+    world.send(owner, OpCode::CloseSession, &());
+    world.sync();
+    let hurried: Vec<_> = world.hurried.take().iter().map(|(id, _)| *id).collect();
+    let [first, second] = watchers;
+    assert_eq!(hurried, [first, first, second, second]);
+    assert_eq!(watchers.map(|id| world.received(id).len()), [9, 9]);
 }
 
 #[test]

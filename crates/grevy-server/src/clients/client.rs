@@ -223,6 +223,12 @@ impl Client {
         }
     }
 
+    /// When the client's last frame was handled. A long one may be handled right now.
+    pub(super) fn last_frame(&self) -> Time {
+        let wire = self.wire_soon();
+        wire.map_or_else(|| self.shared.clock.time(), |wire| wire.conn.heard())
+    }
+
     /// When the client was last heard. Does not wait for requests to be handled: if bytes have
     /// arrived in the socket since the last call, the client is heard now.
     pub fn heard(&self) -> Time {
@@ -564,7 +570,9 @@ impl Client {
             }
             if !is_apart && apart::takes_long(op, frame, &wire.conn, view) {
                 let next = match known {
-                    Some(OpCode::Multi | OpCode::CloseSession) => Next::LongWrite,
+                    Some(OpCode::Multi | OpCode::CloseSession | OpCode::RemoveRecursive) => {
+                        Next::LongWrite
+                    }
                     // The thread that applies the write before this read would have to answer it.
                     _ if wire.conn.wait_for_answers() => Next::Later,
                     _ => Next::LongRead,

@@ -21,6 +21,8 @@ use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 const DIRECT_SENDS: usize = 4;
 /// Connections with events are handed over early once there are this many.
 const EARLY_EVENTS: usize = 256;
+/// Bytes of events from which on their memory counts even before the first attempt to send them.
+const COUNTED_EVENTS: usize = 1 << 10;
 
 type ById = HashMap<ClientId, Arc<Client>>;
 
@@ -277,7 +279,7 @@ impl<'a> ClientAccess<'a> {
             self.stats
                 .count_sent(Batch::Applied, self.uncounted.replace(sent));
         }
-        if !was_idle {
+        if !was_idle || !has_replies && output >= COUNTED_EVENTS {
             client.account(&mut wire);
             client.enforce_share(&mut wire);
         }
@@ -307,6 +309,10 @@ impl Clients for ClientAccess<'_> {
     fn heard(&self, id: ClientId) -> Option<Time> {
         let heard = self.at(id, |client| client.heard());
         heard.or_else(|| self.clients.ended.lock().get(&id).copied())
+    }
+
+    fn last_frame(&self, id: ClientId) -> Option<Time> {
+        self.at(id, |client| client.last_frame())
     }
 
     fn hurry(&self, id: ClientId) {

@@ -9,6 +9,7 @@ use grevy_node::connection::Connect;
 use grevy_node::{ClientId, Node, Now, Request, Time};
 use grevy_proto::{OpCode, SessionId};
 use parking_lot::{Condvar, Mutex};
+use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
@@ -18,6 +19,8 @@ use std::time::Duration;
 pub const PATIENCE: Duration = Duration::from_millis(2);
 /// Deciding a request that is longer takes long, in bytes.
 const LONG: usize = 64 << 10;
+/// Number of requests after which no further message is passed on in the same call of the node.
+const AT_ONCE: usize = 1024;
 
 /// A connection's message for the node.
 pub enum Message<'f> {
@@ -37,9 +40,10 @@ impl Message<'_> {
             Self::Open(now, ask) => node.open_session(now, &driver.tree.read(), clients, ask),
             Self::Submit(now, client, requests) => {
                 let tree = driver.tree.read();
-                // The session that ends may have many ephemeral znodes.
+                // These operations may delete many znodes that they do not name.
                 let is_long = requests.iter().any(|request| {
-                    request.record.len() >= LONG || request.op == OpCode::CloseSession
+                    request.record.len() >= LONG
+                        || matches!(request.op, OpCode::CloseSession | OpCode::DialectMulti)
                 });
                 let _long = is_long.then(|| driver.tree.keep_long());
                 node.submit_all(now, &tree, client, requests);
@@ -59,6 +63,13 @@ impl Message<'_> {
                 Message::Submit(now, client, requests.collect())
             }
             Self::Closed(client, session, heard) => Message::Closed(client, session, heard),
+        }
+    }
+
+    fn requests(&self) -> usize {
+        match self {
+            Self::Submit(_, _, requests) => requests.len(),
+            Self::Open(..) | Self::Closed(..) => 1,
         }
     }
 
@@ -85,8 +96,25 @@ struct Shared {
 
 #[derive(Default)]
 struct Queue {
-    messages: Vec<Message<'static>>,
+    messages: VecDeque<Message<'static>>,
     is_over: bool,
+}
+
+impl Queue {
+    /// Takes the oldest messages. Their writes can go to the log before the others are decided.
+    fn take_some(&mut self) -> Vec<Message<'static>> {
+        let (mut some, mut requests) = (Vec::new(), 0);
+        while requests < AT_ONCE
+            && let Some(message) = self.messages.pop_front()
+        {
+            requests += message.requests();
+            some.push(message);
+        }
+        if self.messages.is_empty() {
+            self.messages.shrink_to(AT_ONCE);
+        }
+        some
+    }
 }
 
 impl Waiting {
@@ -108,7 +136,7 @@ impl Waiting {
     /// Adds a message.
     pub fn push(&self, message: Message<'_>) {
         self.0.count.fetch_add(1, Ordering::Relaxed);
-        self.0.queue.lock().messages.push(message.into_owned());
+        self.0.queue.lock().messages.push_back(message.into_owned());
         self.0.changed.notify_one();
     }
 }
@@ -130,7 +158,7 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
             if queue.is_over {
                 return;
             }
-            std::mem::take(&mut queue.messages)
+            queue.take_some()
         };
         let Some(driver) = driver.upgrade() else {
             return;
@@ -144,5 +172,21 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
         });
         shared.count.fetch_sub(count, Ordering::Release);
         driver.clients.resume(senders);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_queue_is_passed_on_in_parts_and_in_order() {
+        let closed = |id| Message::Closed(ClientId(id), None, Time(0));
+        let mut queue = Queue::default();
+        queue.messages.extend((0..2500).map(closed));
+        let parts = [(); 4].map(|()| queue.take_some());
+        assert_eq!(parts.each_ref().map(Vec::len), [1024, 1024, 452, 0]);
+        let is_own = |(message, id): (&Message<'_>, u32)| matches!(message, Message::Closed(own, ..) if own.0 == id);
+        assert!(parts.iter().flatten().zip(0..).all(is_own));
     }
 }

@@ -3,6 +3,7 @@
 use crate::client::Client;
 use crate::template::assert_fits;
 use crate::test_server::{PATIENCE, TestServer};
+use grevy_node::Watches as _;
 use grevy_proto::{ErrorCode, OpCode};
 use grevy_server::config::FourLetterWords;
 use serde_json::Value;
@@ -223,6 +224,22 @@ fn mntr_reports_watches_and_exceeded_quotas() {
     let bytes = 16 + 4 + 4 + 4 + "/nope".len();
     let line = format!("zk_watch_bytes\t{bytes}\n");
     assert!(text.contains(&line), "{text}");
+}
+
+#[test]
+fn mntr_adds_up_every_quota_once() {
+    let server = TestServer::new("quotas", ALL);
+    let mut client = Client::connect(server.address);
+    client.create("/zookeeper/quota/a", b"", 0);
+    for (name, count) in [("x", 1), ("y", 20), ("z", 300)] {
+        let path = format!("/zookeeper/quota/a/{name}");
+        client.create(&path, b"", 0);
+        let limits = format!("count={count},bytes=-1");
+        client.create(&format!("{path}/zookeeper_limits"), limits.as_bytes(), 0);
+    }
+    let text = server.word(b"mntr");
+    let line = "zk_a_quota_count_limit_per_namespace\t321\n";
+    assert!(text.contains(line), "{text}");
 }
 
 #[test]

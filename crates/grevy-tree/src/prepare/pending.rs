@@ -296,8 +296,8 @@ impl Pending {
         self.sorted = Some(self.proposed().map(String::from).collect());
     }
 
-    /// Returns the paths of all znodes below `path` that have unsettled records. Looks at every
-    /// record, unless they are [sorted](Pending::sort).
+    /// Returns the paths of all znodes below `path` that have unsettled records, some more than once.
+    /// Looks at every such record, unless they are [sorted](Pending::sort).
     pub(super) fn below(&self, path: &str) -> Vec<String> {
         let start = alloc::format!("{path}/");
         match &self.sorted {
@@ -313,11 +313,12 @@ impl Pending {
         }
     }
 
-    /// The paths of all znodes that have unsettled records.
+    /// The paths of all znodes that have unsettled records. One that a multi changes twice comes twice.
     fn proposed(&self) -> impl Iterator<Item = &str> {
-        let records = self.records.iter();
-        let records = records.filter(|record| record.zxid > self.applied && record.znode.is_some());
-        records.map(|record| &*record.path)
+        self.order.iter().filter_map(|written| {
+            let record = &self.records[written.place];
+            (record.zxid == written.zxid && record.znode.is_some()).then_some(&*record.path)
+        })
     }
 
     /// Starts to remember overwritten records for [`Pending::roll_back`].

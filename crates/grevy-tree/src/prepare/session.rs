@@ -2,6 +2,7 @@
 
 use super::Preparer;
 use crate::ephemeral_type::EphemeralType;
+use crate::warm::AT_ONCE;
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
 use grevy_proto::ErrorCode;
@@ -31,8 +32,12 @@ impl Preparer<'_> {
         paths.extend(new.map(|path| Cow::Owned(path.into())));
         // Sort, so that the result does not depend on which transactions are already applied.
         paths.sort_unstable();
-        for path in &paths {
-            self.remove(path);
+        for some in paths.chunks(AT_ONCE) {
+            self.pending
+                .warm(self.tree, some.iter().map(|path| path.as_bytes()));
+            for path in some {
+                self.remove(path);
+            }
         }
         if !self.context.config.close_session_paths {
             return Ok(Txn::CloseSession(None));

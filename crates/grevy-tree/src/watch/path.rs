@@ -1,13 +1,12 @@
 //! Watched paths, each stored once with its watches.
 
 use super::{Modes, WatcherId};
-use crate::index::Index;
+use crate::index::{Index, shorten};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::hash::{BuildHasher, Hasher};
 use core::slice;
 use foldhash::fast::FixedState;
-use hashbrown::HashTable;
 
 /// The number of a watched path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -42,8 +41,9 @@ pub(super) struct Paths {
     /// Unused numbers.
     free: Vec<PathId>,
     index: Index,
-    /// The numbers of recursively watched paths, each with its hash by [`hashes`].
-    recursive: HashTable<(u64, PathId)>,
+    /// The numbers of recursively watched paths, by their [`hashes`], and how many there are.
+    recursive: Index,
+    recursive_count: usize,
     hasher: FixedState,
 }
 
@@ -53,7 +53,8 @@ impl Paths {
             watched: Vec::new(),
             free: Vec::new(),
             index: Index::default(),
-            recursive: HashTable::new(),
+            recursive: Index::default(),
+            recursive_count: 0,
             hasher,
         }
     }
@@ -63,8 +64,7 @@ impl Paths {
     }
 
     fn hash(&self, path: &str) -> u32 {
-        let hash = self.hasher.hash_one(path);
-        (hash ^ (hash >> 32)) as u32
+        shorten(self.hasher.hash_one(path))
     }
 
     fn find_hashed(&self, hash: u32, path: &str) -> Option<PathId> {
@@ -104,20 +104,20 @@ impl Paths {
     /// The ancestors of `path` that are watched recursively. Reads each byte of the path once,
     /// however deep it is.
     pub(super) fn recursive_above(&self, path: &str) -> impl Iterator<Item = PathId> {
-        let is_searched = !self.recursive.is_empty() && path != "/";
+        let is_searched = self.recursive_count > 0 && path != "/";
         let path = if is_searched { path } else { "" };
         let ancestors = hashes(&self.hasher, path).filter(|(end, _)| *end < path.len());
         ancestors.filter_map(move |(end, hash)| {
             let ancestor = if end == 0 { "/" } else { &path[..end] };
-            let is_it = |&(other, id): &(u64, PathId)| other == hash && self.path(id) == ancestor;
-            self.recursive.find(hash, is_it).map(|(_, id)| *id)
+            let is_it = |id| self.path(PathId(id)) == ancestor;
+            self.recursive.find(hash, is_it).map(PathId)
         })
     }
 
     /// The number of paths that are watched recursively.
     #[cfg(test)]
     pub(super) fn recursive_count(&self) -> usize {
-        self.recursive.len()
+        self.recursive_count
     }
 
     /// Updates the number of recursive watches on a path.
@@ -131,10 +131,11 @@ impl Paths {
         }
         let hash = whole_hash(&self.hasher, &watched.path);
         if before == 0 {
-            let hash_of = |(hash, _): &(u64, PathId)| *hash;
-            self.recursive.insert_unique(hash, (hash, id), hash_of);
-        } else if let Ok(entry) = self.recursive.find_entry(hash, |(_, found)| *found == id) {
-            entry.remove();
+            self.recursive.insert(hash, id.0);
+            self.recursive_count += 1;
+        } else {
+            self.recursive.remove(hash, id.0);
+            self.recursive_count -= 1;
         }
     }
 
@@ -168,17 +169,17 @@ impl Paths {
 
 /// Hashes a path and all its ancestors in one pass, the root first. Returns each length with its
 /// hash; the root's length is 0.
-fn hashes(hasher: &FixedState, path: &str) -> impl Iterator<Item = (usize, u64)> {
+fn hashes(hasher: &FixedState, path: &str) -> impl Iterator<Item = (usize, u32)> {
     let mut state = hasher.build_hasher();
     let mut end = 0;
     path.split('/').enumerate().map(move |(n, name)| {
         end += name.len() + usize::from(n > 0);
         state.write(name.as_bytes());
-        (end, state.finish())
+        (end, shorten(state.finish()))
     })
 }
 
-fn whole_hash(hasher: &FixedState, path: &str) -> u64 {
+fn whole_hash(hasher: &FixedState, path: &str) -> u32 {
     let path = if path == "/" { "" } else { path };
     hashes(hasher, path).last().map_or(0, |(_, hash)| hash)
 }

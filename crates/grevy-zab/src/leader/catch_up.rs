@@ -1,4 +1,4 @@
-//! Sends a learner transactions that were read back from the log's files.
+//! Sends a learner the transactions that it has missed, from memory or from the log's files.
 //!
 //! These may be many megabytes, so they are sent in slices. The history keeps everything that is
 //! committed meanwhile. Each slice grows by as much, so that the learner catches up under any load.
@@ -68,6 +68,21 @@ impl Leader {
             }
             self.send_readable(common, now);
         }
+        self.pin_history(common);
+    }
+
+    /// Begins to send the committed transactions after `after`, which are all in memory.
+    pub(super) fn send_from_memory(
+        &mut self,
+        common: &mut Common,
+        now: Time,
+        link: LinkId,
+        after: Zxid,
+    ) {
+        let missed = common.history.between(after, common.history.committed());
+        let entries: Vec<LogEntry> = missed.cloned().collect();
+        let until = entries.last().map_or(after, |entry| entry.zxid);
+        self.begin_slices(common, now, link, entries, until);
         self.pin_history(common);
     }
 

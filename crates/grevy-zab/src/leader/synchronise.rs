@@ -66,6 +66,9 @@ impl Leader {
         match plan {
             Plan::Diff { after } | Plan::Trunc { to: after }
                 if self.spares(common, link, after, &[]) => {}
+            Plan::Diff { after } if self.is_established() => {
+                self.send_from_memory(common, now, link, after);
+            }
             Plan::Diff { after } => {
                 common.send(link, Packet::Diff(end));
                 self.send_history(common, now, link, after, &[]);

@@ -2,16 +2,20 @@
 //! connections meanwhile. The connection itself is served again afterwards.
 
 use super::serve::State;
-use super::{Client, Sent, Serve, answer_len};
+use super::{Client, HEADER, Sent, Serve, answer_len};
 use crate::clients::word::Word;
+use grevy_node::dialect::SpokenDialect;
 use grevy_node::{Connection, Time, View};
-use grevy_proto::{OpCode, SessionId};
+use grevy_proto::dialect::{Part, alone, decode_parts};
+use grevy_proto::{OpCode, Reader, SessionId};
+use grevy_tree::Tree;
+use std::borrow::Cow;
 use std::task::{Context, Poll};
 
 /// A request of many parts takes long from this length on, in bytes.
 pub(super) const LONG: usize = 64 << 10;
-/// Requests about a session's ephemeral znodes take long from this number of znodes on.
-const MANY_EPHEMERALS: usize = 2_000;
+/// Requests about a session's ephemeral znodes, and deletions of subtrees, take long from this number of znodes on.
+const MANY_ZNODES: usize = 2_000;
 /// Reads take long from this expected length of the answer on, in bytes: a list of 50,000 children.
 const LONG_ANSWER: usize = 2_500_000;
 /// Reads that also look at what they do not tell take long from this expected length on.
@@ -25,10 +29,13 @@ pub(super) fn takes_long<W>(op: i32, frame: &[u8], conn: &Connection, view: View
         return false;
     };
     match op {
+        OpCode::Multi | OpCode::RemoveRecursive if conn.speaks() == SpokenDialect::Keeper => {
+            frame.len() >= LONG || removed_below(op, frame, view.tree) >= MANY_ZNODES
+        }
         OpCode::Multi | OpCode::SetWatches | OpCode::SetWatches2 => frame.len() >= LONG,
         OpCode::GetEphemerals | OpCode::CloseSession => {
             let session = conn.session().unwrap_or(SessionId::NONE);
-            view.tree.ephemerals_count_of(session) >= MANY_EPHEMERALS
+            view.tree.ephemerals_count_of(session) >= MANY_ZNODES
         }
         OpCode::GetChildren | OpCode::GetChildren2 => answer() >= LONG_ANSWER,
         OpCode::MultiRead => frame.len() >= LONG || answer() >= LONG_ANSWER,
@@ -37,6 +44,24 @@ pub(super) fn takes_long<W>(op: i32, frame: &[u8], conn: &Connection, view: View
         }
         _ => false,
     }
+}
+
+/// Counts the znodes that a write in the dialect would delete without naming them.
+fn removed_below(op: OpCode, frame: &[u8], tree: &Tree) -> usize {
+    let record = frame.get(HEADER..).unwrap_or_default();
+    let record = match op {
+        OpCode::Multi => Cow::Borrowed(record),
+        _ => Cow::Owned(alone(op, record)),
+    };
+    let below = |part: &Part<'_>| match part {
+        Part::RemoveRecursive(request) => {
+            let all = tree.at_most(&request.path, |top| top.descendant_count());
+            all.min(request.limit())
+        }
+        _ => 0,
+    };
+    let parts = decode_parts(&mut Reader::new(&record)).unwrap_or_default();
+    parts.iter().map(below).sum()
 }
 
 impl Serve {
@@ -135,37 +160,62 @@ impl Client {
 mod tests {
     use super::*;
     use grevy_node::{ClientId, NodeConfig};
+    use grevy_proto::dialect::Recursive;
     use grevy_proto::multi::{MultiOp, encode_multi};
     use grevy_proto::request::{Read, RequestHeader};
     use grevy_proto::txn::{CreateKind, CreateTxn, Txn, TxnHeader};
     use grevy_proto::{Acl, Encode as _, Xid, Zxid};
-    use grevy_tree::{Tree, TreeConfig, WatchTable};
+    use grevy_tree::{TreeConfig, WatchTable};
     use std::cell::RefCell;
     use std::net::{IpAddr, Ipv4Addr};
 
-    #[test]
-    fn a_short_request_takes_long_if_its_answer_is_long() {
+    /// Returns a tree with these znodes and their data.
+    fn tree_of(znodes: &[(&str, &[u8])]) -> Tree {
         let mut tree = Tree::new(TreeConfig {
             hash_seed: 1,
             extended_types: false,
             emulate_353_ttl: false,
             digest: false,
         });
-        let create = Txn::Create(CreateTxn {
-            path: "/a".into(),
-            data: Some(vec![b'x'; 1_000_000].into()),
-            acl: vec![Acl::OPEN],
-            kind: CreateKind::Plain { ephemeral: false },
-            parent_cversion: 1,
-        });
-        let header = TxnHeader {
-            session: SessionId(1),
-            cxid: Xid(1),
-            zxid: Zxid(1),
-            time: 1,
-            op: create.op().wire(),
-        };
-        tree.apply(&header, &create, &mut |_| {});
+        for (&(path, data), zxid) in znodes.iter().zip(1..) {
+            let create = Txn::Create(CreateTxn {
+                path: path.into(),
+                data: Some(data.into()),
+                acl: vec![Acl::OPEN],
+                kind: CreateKind::Plain { ephemeral: false },
+                parent_cversion: -1,
+            });
+            let header = TxnHeader {
+                session: SessionId(1),
+                cxid: Xid(1),
+                zxid: Zxid(zxid),
+                time: 1,
+                op: create.op().wire(),
+            };
+            tree.apply(&header, &create, &mut |_| {});
+        }
+        tree
+    }
+
+    #[test]
+    fn deletions_of_subtrees_count_up_to_their_limit_alone_and_in_a_multi() {
+        let tree = tree_of(&["/a", "/a/b", "/a/b/c", "/a/d"].map(|path| (path, &[][..])));
+        for (path, limit, expected) in [("/a", -1, 3), ("/a", 2, 2), ("/a/b", 9, 1), ("/x", 9, 0)] {
+            let path = path.into();
+            let (op, record) = (
+                OpCode::RemoveRecursive,
+                Recursive { path, limit }.to_bytes(),
+            );
+            for (op, record) in [(OpCode::Multi, alone(op, &record)), (op, record)] {
+                let frame = [&[0; HEADER], &*record].concat();
+                assert_eq!(removed_below(op, &frame, &tree), expected, "{op:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_short_request_takes_long_if_its_answer_is_long() {
+        let tree = tree_of(&[("/a", &vec![b'x'; 1_000_000])]);
         let conn = Connection::new(ClientId(1), IpAddr::V4(Ipv4Addr::LOCALHOST), Time(0));
         let (watches, config) = (RefCell::new(WatchTable::new(1)), NodeConfig::default());
         let view = View {

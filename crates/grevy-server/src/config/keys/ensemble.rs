@@ -6,7 +6,7 @@ keys! {
     "server.N" Cfg, Text, Unset, InEnsemble, "A member: `host:quorumPort:electionPort[:participant|observer][;[clientHost:]clientPort]`; [several addresses](ensembles.md#several-addresses-for-each-server) joined by `|`";
     "group.N" Cfg, Text, Unset, InEnsemble, "Hierarchical quorums: ids of a group joined by `:`, and the weight of a server";
     "weight.N" Cfg, count(0), Value("1"), InEnsemble, "Hierarchical quorums: ids of a group joined by `:`, and the weight of a server";
-    "initLimit" Cfg, int(Unit::Ticks, INT_MIN), Unset, InEnsemble, "Time to connect to a leader and catch up; required";
+    "initLimit" Cfg, int(Unit::Ticks, INT_MIN), Unset, InEnsemble, "Time to connect to a leader and catch up; required. A snapshot may take longer while it makes progress";
     "syncLimit" Cfg, int(Unit::Ticks, INT_MIN), Unset, InEnsemble, "Time for which a server may be silent; required";
     "connectToLearnerMasterLimit" Cfg, int(Unit::Ticks, INT_MIN), Value("0"), InEnsemble, "Time to connect to the leader; 0: `initLimit`";
     "standaloneEnabled" Cfg, Flag, Value("true"), InEnsemble, "Runs a single member as a standalone server; `false`: as an ensemble that can grow";

@@ -7,7 +7,7 @@ use crate::parts::Parts;
 use crate::stats::Snapshot;
 use grevy_node::Watches;
 use grevy_tls::Tls;
-use grevy_tree::Quota;
+use grevy_tree::{Quota, QuotaLimits, QuotaUsage};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::SystemTime;
@@ -341,15 +341,20 @@ pub fn read(parts: &Parts) -> Vec<(&'static Info, Value)> {
         seen.local_sessions = node.local_clock().len();
     });
     // No other lock than that of the watches may be taken while the tree is locked.
-    let quotas = {
+    {
         let tree = parts.tree.read();
         seen.znodes = tree.znode_count();
         seen.watches = parts.watches.with(|table| table.count());
         seen.ephemerals = tree.ephemerals_count();
         seen.data_size = tree.approximate_data_size();
         seen.sessions = tree.sessions().len();
-        sum_up(tree.quotas())
-    };
+    }
+    let quotas = copy_quotas(parts);
+    let quotas = sum_up(quotas.iter().map(|(path, limits, usage)| Quota {
+        path,
+        limits: *limits,
+        usage: *usage,
+    }));
     let gauges = GAUGES.iter().map(|row| (&row.info, (row.read)(&seen)));
     let report = ensemble::report(parts);
     let of_ensemble = report.iter().flat_map(|report| {
@@ -360,6 +365,26 @@ pub fn read(parts: &Parts) -> Vec<(&'static Info, Value)> {
     let of_tls = of_tls.filter_map(|row| Some((&row.info, (row.read)(parts)?)));
     let gauges = gauges.chain(of_ensemble).chain(quotas);
     gauges.chain(of_tls).chain(limits(parts)).collect()
+}
+
+/// Copies all quotas. Others have their turn with the tree after some of them.
+fn copy_quotas(parts: &Parts) -> Vec<(String, QuotaLimits, Option<QuotaUsage>)> {
+    const AT_ONCE: usize = if cfg!(debug_assertions) { 1 } else { 256 };
+    let mut all: Vec<(String, _, _)> = Vec::new();
+    loop {
+        let last = all.last().map_or("", |(path, ..)| path);
+        let tree = parts.tree.read();
+        let quotas = tree.quotas_after(last).take(AT_ONCE);
+        let some: Vec<_> = quotas
+            .map(|it| (it.path.to_owned(), it.limits, it.usage))
+            .collect();
+        drop(tree);
+        let is_last = some.len() < AT_ONCE;
+        all.extend(some);
+        if is_last {
+            return all;
+        }
+    }
 }
 
 /// Sums up the quotas below each topmost znode.
@@ -385,7 +410,6 @@ fn sum_up<'a>(quotas: impl Iterator<Item = Quota<'a>>) -> Vec<(&'static Info, Va
 #[cfg(test)]
 mod tests {
     use super::*;
-    use grevy_tree::{QuotaLimits, QuotaUsage};
 
     #[test]
     fn quotas_add_up_below_each_topmost_znode() {

@@ -1,4 +1,4 @@
-use super::PAUSE;
+use super::{PAUSE, SLICE_BYTES};
 use crate::Peer;
 use crate::history::LogEntry;
 use crate::leader::synchronise::tests::established;
@@ -115,4 +115,26 @@ fn the_history_is_not_kept_for_a_learner_that_is_gone() {
     peer.handle_packet(Time(0), LinkId(4), accepted);
     let is_read = |output: &Output| matches!(output, Output::ReadLog { .. });
     assert!(outputs(&mut peer).iter().any(is_read));
+}
+
+#[test]
+fn large_transactions_from_memory_are_sent_in_slices() {
+    let mut peer = established(0);
+    commit(&mut peer, 1);
+    for counter in 2..=4 {
+        let (zxid, entry) = (at(9, counter), alloc::vec![0; SLICE_BYTES]);
+        peer.propose(Time(0), zxid, entry.into(), None).unwrap();
+        peer.log_synced(Time(0), zxid);
+        peer.handle_packet(Time(0), LinkId(1), Packet::Ack(zxid));
+    }
+    introduce_from(&mut peer, Time(0), LEARNER, 3, 9);
+    let accepted = Packet::AckEpoch {
+        last_zxid: at(9, 1),
+        current_epoch: None,
+    };
+    peer.handle_packet(Time(0), LEARNER, accepted);
+    for (slice, counter) in (1..).zip(2..=4) {
+        assert_eq!(sent(&mut peer), ([at(9, counter)].into(), counter == 4));
+        peer.handle_timeout(Time(0) + PAUSE * slice);
+    }
 }
