@@ -270,6 +270,11 @@ impl Server {
                     self.lose_last_record(ctx);
                     self.order_snapshot(ctx, info);
                 }
+                // A server answers all questions that wait with one search. Those of clients that have
+                // given up take no time, so they cannot pile up.
+                Some(Item::LookBack(ask)) if !run.sockets.contains_key(&ask.client) => {
+                    thread.batch.pop_front();
+                }
                 _ => break,
             }
         }
