@@ -18,8 +18,8 @@ pub trait Clients {
         self.with(client, |c| c.heard())
     }
 
-    /// When the client's last frame was handled; `None` if the connection has ended. A learner asks this of
-    /// all its connections for each report, so the answer must be quick.
+    /// The time at which the client's last frame was handled; `None` if the connection has ended. A learner
+    /// asks this of all its connections for each report, so the answer must be quick.
     fn last_frame(&self, client: ClientId) -> Option<Time> {
         self.with(client, |c| c.heard())
     }

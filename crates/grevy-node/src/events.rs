@@ -5,7 +5,7 @@
 //! may be thousands of others. If there are very many events, its reply comes last: others may read
 //! between two events, but nobody the new state before all are sent.
 //!
-//! Each watcher gets all of its events together. Going from event to event took twenty times as long for
+//! Each watcher gets many of its events together. Going from event to event takes twenty times as long for
 //! a thousand changes with a thousand watchers.
 
 use crate::clients::Clients;
@@ -15,7 +15,6 @@ use crate::exclusive::Exclusive;
 use crate::watches::Watches;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::ops::Range;
 use grevy_proto::Zxid;
 use grevy_proto::acl::perms;
 use grevy_proto::event::{EventType, encode_notification};
@@ -27,6 +26,8 @@ use grevy_tree::watch::WatcherId;
 const MANY: usize = 100;
 /// Most connections that get events before others may read the tree.
 const CONNECTIONS_AT_ONCE: usize = 1024;
+/// Deliveries from which on a round takes no further events. This bounds the memory and the time for sorting.
+const ROUND: usize = if cfg!(debug_assertions) { 4 } else { 1 << 16 };
 /// Bytes of a watcher's events that are sent before more are added. Otherwise, events would take up memory
 /// faster than other threads can send them.
 const BURST: usize = 16 << 10;
@@ -122,9 +123,7 @@ impl Events {
 
     /// Sends the events to all remaining watchers.
     pub(crate) fn tell(&mut self, config: &NodeConfig, clients: &impl Clients) {
-        if !self.events.is_empty() {
-            self.tell_with(&self.by_watcher(), config, clients, || ());
-        }
+        self.tell_with(config, clients, || ());
     }
 
     /// Sends the events to all watchers. Others may read the tree after some events, so it must be
@@ -135,75 +134,86 @@ impl Events {
         clients: &impl Clients,
         access: &mut impl Exclusive,
     ) {
-        let all = match self.events.len() {
-            // The watchers of one event are in order already.
-            1 => self.by_watcher(),
-            _ => access.apart(|| self.by_watcher()),
-        };
-        self.tell_with(&all, config, clients, || access.apart(|| ()));
+        self.tell_with(config, clients, || access.apart(|| ()));
     }
 
-    /// Returns what each watcher is to get, in ascending order of watchers and then of events.
-    fn by_watcher(&self) -> Vec<Delivery> {
-        let (mut all, mut start) = (Vec::new(), 0);
-        for run in self.events.chunk_by(|a, b| a.watchers == b.watchers) {
-            let events = start..start + run.len() as u32;
-            start = events.end;
-            all.extend(run[0].watchers.iter().map(|&watcher| Delivery {
-                watcher,
-                events: events.clone(),
-            }));
-        }
-        all.sort_by_key(|delivery| delivery.watcher);
-        all
-    }
-
-    fn tell_with(
-        &mut self,
-        all: &[Delivery],
-        config: &NodeConfig,
-        clients: &impl Clients,
-        mut pause: impl FnMut(),
-    ) {
+    fn tell_with(&mut self, config: &NodeConfig, clients: &impl Clients, mut pause: impl FnMut()) {
         let events = core::mem::take(&mut self.events);
-        let (mut sent, mut connections) = (0, 0);
-        for own in all.chunk_by(|a, b| a.watcher == b.watcher) {
-            let client = ClientId(own[0].watcher.0);
-            let places = own.iter().flat_map(|delivery| delivery.events.clone());
-            let mut left = places.map(|place| &events[place as usize]).peekable();
-            while left.peek().is_some() {
-                if sent >= config.events_at_once || connections >= CONNECTIONS_AT_ONCE {
-                    (sent, connections) = (0, 0);
-                    pause();
-                }
-                connections += 1;
-                let mut bytes = 0;
-                let send_some = |connection: &mut Connection| {
-                    for event in left.by_ref() {
-                        event.send(self.zxid, config, connection);
-                        bytes += event.frame.len();
-                        sent += 1;
-                        if bytes >= BURST || sent >= config.events_at_once {
-                            break;
-                        }
+        let mut runs = events.chunk_by(|a, b| a.watchers == b.watchers).peekable();
+        let mut slice = Slice::default();
+        while runs.peek().is_some() {
+            let round = next_round(&mut runs);
+            for own in round.chunk_by(|a, b| a.watcher == b.watcher) {
+                let client = ClientId(own[0].watcher.0);
+                let mut left = own.iter().flat_map(|delivery| delivery.run).peekable();
+                while left.peek().is_some() {
+                    if slice.is_full(config) {
+                        slice = Slice::default();
+                        pause();
                     }
-                };
-                if clients.with(client, send_some).is_none() {
-                    break;
-                }
-                if bytes >= BURST {
-                    clients.hurry(client);
+                    let send = |to: &mut _| slice.send_burst(&mut left, self.zxid, config, to);
+                    match clients.with(client, send) {
+                        Some(bytes) if bytes >= BURST => clients.hurry(client),
+                        Some(_) => {}
+                        None => break,
+                    }
                 }
             }
         }
     }
 }
 
-/// Events in a row for one watcher.
-struct Delivery {
+/// A run of events with the same watchers, for one of these.
+struct Delivery<'e> {
     watcher: WatcherId,
-    /// Their places in the list of all events.
-    events: Range<u32>,
+    run: &'e [Event],
+}
+
+/// Takes the next runs. Returns their deliveries in ascending order of watchers, and then of events.
+fn next_round<'e>(runs: &mut impl Iterator<Item = &'e [Event]>) -> Vec<Delivery<'e>> {
+    let mut round = Vec::new();
+    while round.len() < ROUND
+        && let Some(run) = runs.next()
+    {
+        let watchers = run[0].watchers.iter();
+        round.extend(watchers.map(|&watcher| Delivery { watcher, run }));
+    }
+    round.sort_by_key(|delivery| delivery.watcher);
+    round
+}
+
+/// The work since others could read the tree.
+#[derive(Default)]
+struct Slice {
+    events: usize,
+    connections: usize,
+}
+
+impl Slice {
+    fn is_full(&self, config: &NodeConfig) -> bool {
+        self.events >= config.events_at_once || self.connections >= CONNECTIONS_AT_ONCE
+    }
+
+    /// Gives a connection its next events, until they are a burst or the slice is full. Returns their bytes.
+    fn send_burst<'e>(
+        &mut self,
+        events: impl Iterator<Item = &'e Event>,
+        zxid: Zxid,
+        config: &NodeConfig,
+        to: &mut Connection,
+    ) -> usize {
+        let mut bytes = 0;
+        for event in events {
+            event.send(zxid, config, to);
+            bytes += event.frame.len();
+            self.events += 1;
+            if bytes >= BURST || self.is_full(config) {
+                break;
+            }
+        }
+        self.connections += 1;
+        bytes
+    }
 }
 
 impl Event {

@@ -461,6 +461,17 @@ mod tests {
     }
 
     #[test]
+    fn unheard_sessions_end_a_few_at_a_time() {
+        let mut clock = clock();
+        clock.open(SessionId(2), Duration::from_millis(250), ms(1000));
+        let clients = RefCell::new(BTreeMap::<ClientId, Connection>::new());
+        assert_eq!(clock.end_unheard(ms(1300), 1, &clients), [(S, None)]);
+        assert_eq!(clock.next_deadline(), Some(ms(1300)));
+        assert_eq!(clock.end_unheard(ms(1300), 1, &clients).len(), 1);
+        assert_eq!(clock.next_deadline(), None);
+    }
+
+    #[test]
     fn hearing_moves_the_deadline_on_and_never_back() {
         let mut clock = clock();
         clock.heard(S, ms(1200));

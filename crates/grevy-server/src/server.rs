@@ -298,6 +298,7 @@ impl Server {
         }
         storage.stop();
         tasks.shutdown().await;
+        driver.pulse.stop();
         driver.with_peers(Peers::stop);
         if let Some(ports) = self.ports {
             // The thread has nothing to return.

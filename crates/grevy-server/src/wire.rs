@@ -10,6 +10,7 @@ use std::net::{Shutdown, SocketAddr};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -280,6 +281,15 @@ impl Writer {
             let _ = records::send(&mut session, self.socket.as_ref());
         }
         SockRef::from(self.socket.as_ref()).shutdown(Shutdown::Write)
+    }
+
+    /// Has the system end the connection if the other machine takes nothing for this long. Only Linux does that.
+    pub(crate) fn limit_delivery(&self, time: Duration) {
+        // An error means that the connection has ended.
+        #[cfg(target_os = "linux")]
+        let _ = SockRef::from(self.socket.as_ref()).set_tcp_user_timeout(Some(time));
+        #[cfg(not(target_os = "linux"))]
+        let _ = time;
     }
 
     /// Ends the connection in both directions.

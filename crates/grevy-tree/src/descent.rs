@@ -152,6 +152,12 @@ mod tests {
     }
 
     #[test]
+    fn a_known_stamp_proves_nothing_at_another_znode() {
+        let other = tree(0, &[(1, 1, "+/a"), (1, 2, "+/a/c"), (1, 3, "=/a")]);
+        assert!(!other.descends_from(&tree(0, &BEFORE)));
+    }
+
+    #[test]
     fn a_state_does_not_descend_from_those_of_other_histories() {
         for (what, time, other) in [
             ("nothing", 0, &[][..]),

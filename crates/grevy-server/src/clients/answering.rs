@@ -1,36 +1,41 @@
 //! The threads that answer four-letter words.
 //!
 //! A word may wait for the node, or list a million watches. A worker would serve none of its other
-//! connections meanwhile. Long words have a thread of their own, so that health checks do not wait for them.
+//! connections meanwhile. Each [kind](Cost) of word has a thread of its own, so that health checks do not wait
+//! for long reports, or for a disk that hangs.
 
 use super::client::Client;
-use super::word::Word;
+use super::word::{Cost, Word};
 use parking_lot::Mutex;
 use std::io;
-use std::sync::Arc;
 use std::sync::mpsc::{self, Sender};
+use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use tracing::warn;
 
-/// The two threads. Each starts with its first word.
+/// The threads. Each starts with its first word.
 #[derive(Debug, Default)]
 pub struct Answering {
     short: Mutex<Option<Thread>>,
+    files: Mutex<Option<Thread>>,
     long: Mutex<Option<Thread>>,
 }
 
 #[derive(Debug)]
 struct Thread {
-    asked: Sender<(Arc<Client>, Word)>,
+    /// Connections end after their time limit, and must not keep their sockets while the thread hangs.
+    asked: Sender<(Weak<Client>, Word)>,
     handle: JoinHandle<()>,
 }
 
 impl Thread {
     fn start(name: &str) -> io::Result<Self> {
-        let (asked, words) = mpsc::channel::<(Arc<Client>, Word)>();
+        let (asked, words) = mpsc::channel::<(Weak<Client>, Word)>();
         let answer_all = move || {
             for (client, word) in words {
-                client.answer_word(word);
+                if let Some(client) = client.upgrade() {
+                    client.answer_word(word);
+                }
             }
         };
         let handle = thread::Builder::new().name(name.to_owned());
@@ -41,10 +46,11 @@ impl Thread {
 
 impl Answering {
     /// Has a word answered, after all earlier ones of its thread.
-    pub(super) fn ask(&self, client: Arc<Client>, word: Word) {
-        let (mut thread, name) = match word.takes_long() {
-            true => (self.long.lock(), "long-words"),
-            false => (self.short.lock(), "words"),
+    pub(super) fn ask(&self, client: &Arc<Client>, word: Word) {
+        let (mut thread, name) = match word.cost() {
+            Cost::Short => (self.short.lock(), "words"),
+            Cost::Files => (self.files.lock(), "file-words"),
+            Cost::Long => (self.long.lock(), "long-words"),
         };
         if thread.is_none() {
             let tell = |error: &io::Error| {
@@ -54,14 +60,14 @@ impl Answering {
         }
         match &*thread {
             // Sending cannot fail: the thread ends only after this sender is gone.
-            Some(thread) => drop(thread.asked.send((client, word))),
+            Some(thread) => drop(thread.asked.send((Arc::downgrade(client), word))),
             None => client.answer_word(word),
         }
     }
 
     /// Ends the threads. Call this after the workers have ended, so that no word is left to answer.
     pub fn stop(&self) {
-        let threads = [&self.short, &self.long].map(|thread| thread.lock().take());
+        let threads = [&self.short, &self.files, &self.long].map(|thread| thread.lock().take());
         for Thread { asked, handle } in threads.into_iter().flatten() {
             drop(asked);
             let _ = handle.join();

@@ -223,7 +223,7 @@ impl Client {
         }
     }
 
-    /// When the client's last frame was handled. A long one may be handled right now.
+    /// The time at which the client's last frame was handled. A long one may be handled right now.
     pub(super) fn last_frame(&self) -> Time {
         let wire = self.wire_soon();
         wire.map_or_else(|| self.shared.clock.time(), |wire| wire.conn.heard())

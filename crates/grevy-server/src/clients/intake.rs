@@ -45,7 +45,7 @@ impl Intake {
         self.waiting.load(Ordering::SeqCst)
     }
 
-    /// Updates the bytes that a connection has under way. `counted`: the number at the last call.
+    /// Updates the bytes that a connection has under way. `counted`: the number that was counted last.
     pub fn count(&self, counted: &mut usize, bytes: usize) {
         let bytes = if bytes > SMALL { bytes } else { 0 };
         if bytes.abs_diff(*counted) >= STEP {

@@ -80,6 +80,17 @@ const SIMPLE: [(&[u8; 4], Word); 21] = [
     (b"\xff\xf4\xff\xfd", Word::TelnetClose),
 ];
 
+/// The work for the answer to a word.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cost {
+    /// At most a look at each connection.
+    Short,
+    /// A look at the data directories, whose disk may hang.
+    Files,
+    /// A look at all watches, or at all sessions and their znodes.
+    Long,
+}
+
 /// The meaning of a connection's first bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Parsed {
@@ -137,13 +148,13 @@ impl Word {
         }
     }
 
-    /// Whether the answer may take seconds: it waits for the disk, or looks at all watches or ephemeral
-    /// znodes.
-    pub(super) fn takes_long(self) -> bool {
-        matches!(
-            self,
-            Self::Dirs | Self::Dump | Self::Wchc | Self::Wchp | Self::Wchs
-        )
+    /// The work that the answer takes.
+    pub(super) fn cost(self) -> Cost {
+        match self {
+            Self::Conf | Self::Dirs | Self::Mntr => Cost::Files,
+            Self::Dump | Self::Wchc | Self::Wchp | Self::Wchs => Cost::Long,
+            _ => Cost::Short,
+        }
     }
 
     /// Whether the word is refused while the server does not serve.

@@ -39,6 +39,11 @@ impl Pulse {
         pause
     }
 
+    /// Notes that no more beats come, because the server stops.
+    pub fn stop(&self) {
+        self.0.lock().last = None;
+    }
+
     /// Whether a pause has ended a moment ago. Other threads may ask before the next beat.
     pub fn has_just_stood_still(&self, now: Time) -> bool {
         let beats = self.0.lock();
@@ -109,5 +114,7 @@ mod tests {
             pulse.beat(at(millis));
             assert_eq!(pulse.has_just_stood_still(at(millis)), expected, "{millis}");
         }
+        pulse.stop();
+        assert!(!pulse.has_just_stood_still(at(20_000)));
     }
 }

@@ -59,7 +59,7 @@ pub async fn connect_to_any(addresses: &Addresses, limit: Duration) -> io::Resul
 /// Number of the system's probes that may go unanswered.
 const PROBES: u32 = 3;
 /// Shortest limit that the system's probes allow: they are whole seconds apart.
-const SHORTEST_SILENCE: Duration = Duration::from_secs(6);
+pub(super) const SHORTEST_SILENCE: Duration = Duration::from_secs(6);
 
 /// Has the system probe whether the machine at the other end still exists, for connections that may
 /// be silent for long. Returns the time after which it counts as gone: `silence`, unless that is

@@ -251,15 +251,26 @@ fn a_long_answer_comes_whole() {
     assert!(answer.ends_with(&filler));
 }
 
-/// Connects and sends a word, without waiting for the answer.
-fn ask(server: &TestServer, word: &str) -> TcpStream {
-    let mut stream = TcpStream::connect(server.address).expect("a connection");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
-    stream.write_all(word.as_bytes()).expect("it is sent");
-    stream
+/// Opens connections, and waits until the workers have them. A server whose node is locked may accept none.
+fn connect(server: &TestServer, count: usize) -> Vec<TcpStream> {
+    let clients = &server.parts.serving.clients;
+    let all = clients.len() + count;
+    let connect = |_| TcpStream::connect(server.address).expect("a connection");
+    let streams = (0..count).map(connect).collect();
+    server.wait_until(|| clients.len() == all, "the workers have the connections");
+    streams
 }
 
-fn answer(mut stream: TcpStream) -> String {
+/// Sends a word, and waits until the server has `waiting` words without an answer.
+fn ask(server: &TestServer, mut stream: &TcpStream, word: &str, waiting: usize) {
+    stream.write_all(word.as_bytes()).expect("it is sent");
+    let clients = &server.parts.serving.clients;
+    let paused = || clients.all().iter().filter(|it| it.is_paused()).count();
+    server.wait_until(|| paused() == waiting, "the word waits");
+}
+
+fn answer(mut stream: &TcpStream) -> String {
+    stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
     let mut text = String::new();
     stream.read_to_string(&mut text).expect("an answer");
     text
@@ -273,16 +284,16 @@ fn words_that_wait_for_the_node_hold_up_no_reads() {
     let mut clients: Vec<_> = (0..count)
         .map(|_| Client::connect(server.address))
         .collect();
-    let asked = server.parts.driver.look_at_node(|_| {
-        let asked: Vec<_> = (0..count).map(|_| ask(&server, "srvr")).collect();
-        let are_there = || server.parts.serving.clients.all().len() == 2 * count;
-        server.wait_until(are_there, "the workers have the connections");
+    let streams = connect(&server, count);
+    server.parts.driver.look_at_node(|_| {
+        for (stream, waiting) in streams.iter().zip(1..) {
+            ask(&server, stream, "srvr", waiting);
+        }
         for client in &mut clients {
             assert_eq!(client.get("/"), ErrorCode::Ok);
         }
-        asked
     });
-    for stream in asked {
+    for stream in &streams {
         assert!(answer(stream).contains("Mode: standalone"));
     }
 }
@@ -290,15 +301,32 @@ fn words_that_wait_for_the_node_hold_up_no_reads() {
 #[test]
 fn a_health_check_does_not_wait_for_a_report_on_watches() {
     let server = TestServer::new("words-beside-words", ALL);
-    let report = server.parts.serving.watches.with(|_| {
-        let report = ask(&server, "wchs");
-        let clients = &server.parts.serving.clients;
-        let is_asked = || clients.all().iter().any(|client| client.is_paused());
-        server.wait_until(is_asked, "the report is asked for");
-        assert_eq!(answer(ask(&server, "ruok")), "imok");
-        report
+    let streams = connect(&server, 2);
+    let (report, mut check) = (&streams[0], &streams[1]);
+    server.parts.serving.watches.with(|_| {
+        ask(&server, report, "wchs", 1);
+        check.write_all(b"ruok").expect("it is sent");
+        assert_eq!(answer(check), "imok");
     });
     assert!(answer(report).starts_with("0 connections watching 0 paths"));
+}
+
+#[test]
+fn a_word_that_waits_behind_another_loses_its_socket_when_its_connection_ends() {
+    let server = TestServer::new("words-given-up", ALL);
+    let streams = connect(&server, 2);
+    let (first, second) = (&streams[0], &streams[1]);
+    // The first report waits for the node, and keeps the thread of both.
+    server.parts.driver.look_at_node(|_| {
+        ask(&server, first, "wchs", 1);
+        ask(&server, second, "wchp", 2);
+        let address = second.local_addr().expect("an address");
+        let clients = server.parts.serving.clients.all().into_iter();
+        let ended = clients.filter(|client| client.peer() == address);
+        ended.for_each(|client| client.abort());
+        assert_eq!(answer(second), "");
+    });
+    assert!(answer(first).starts_with("0 connections watching 0 paths"));
 }
 
 #[test]

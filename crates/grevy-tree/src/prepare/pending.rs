@@ -313,8 +313,10 @@ impl Pending {
         }
     }
 
-    /// The paths of all znodes that have unsettled records. One that a multi changes twice comes twice.
+    /// The paths of all znodes that have unsettled records. One that a multi changes twice may come twice.
     fn proposed(&self) -> impl Iterator<Item = &str> {
+        #[cfg(test)]
+        self.records.examine(self.order.len());
         self.order.iter().filter_map(|written| {
             let record = &self.records[written.place];
             (record.zxid == written.zxid && record.znode.is_some()).then_some(&*record.path)

@@ -57,7 +57,8 @@ impl Leader {
     }
 
     /// Keeps the connections of learners that have the history and wait for the others. A learner
-    /// answers no ping before UPTODATE, so its silence means nothing.
+    /// answers no ping before UPTODATE, so its silence means nothing. The shell still reports a connection
+    /// as lost if the pings cannot be delivered.
     pub(super) fn keep_waiting_learners(&mut self, common: &mut Common, now: Time) {
         let timeout = common.silence();
         let waits = |progress: &Progress| progress.stage == Stage::Synchronised;

@@ -17,7 +17,7 @@ pub fn return_when_free() {
     unsafe extern "C" {
         safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
     }
-    // Merging a million small blocks at once took 120 ms, in a thread that held the tree.
+    // Merging a million small blocks at once takes 120 ms, in a thread that may hold the tree.
     mallopt(M_MXFAST, 0);
     mallopt(M_MMAP_THRESHOLD, 256 << 10);
     // Each worker has a heap of its own, whose end serves the small blocks of its next batch.

@@ -85,7 +85,7 @@ impl Serve {
         self.state = State::Asked;
         self.client.pause();
         let answering = &self.client.shared.answering;
-        answering.ask(self.client.clone(), word);
+        answering.ask(&self.client, word);
     }
 
     /// Whether the received bytes are still with the other thread. Takes them back if not.

@@ -5,6 +5,7 @@
 //! hands them to the node in one batch per read.
 
 use super::snapshot_out;
+use crate::peers::connect::SHORTEST_SILENCE;
 use crate::wire::Writer;
 use grevy_proto::quorum::Packet;
 use grevy_proto::{Encode, Zxid};
@@ -243,8 +244,10 @@ impl Link {
         self.out.lock().is_ending
     }
 
-    /// Sets how long the other end may be silent, counted from now.
+    /// Sets how long the other end may be silent, counted from now. A leader renews this time for a learner
+    /// that waits for others. If the learner's machine is gone, the undelivered pings end the link all the same.
     pub fn set_patience(&self, patience: Duration) {
+        self.socket.limit_delivery(patience.max(SHORTEST_SILENCE));
         let heard = Instant::now();
         *self.silence.lock() = Silence { heard, patience };
         self.ear_changed.notify_one();

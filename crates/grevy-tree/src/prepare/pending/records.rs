@@ -146,7 +146,7 @@ impl Records {
 
 #[cfg(test)]
 impl Records {
-    fn examine(&self, count: usize) {
+    pub(super) fn examine(&self, count: usize) {
         let order = core::sync::atomic::Ordering::Relaxed;
         self.examined.fetch_add(count, order);
     }
