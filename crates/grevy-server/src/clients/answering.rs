@@ -1,7 +1,7 @@
 //! The threads that answer four-letter words.
 //!
 //! A word may wait for the node, or list a million watches. A worker would serve none of its other
-//! connections meanwhile. Each [kind](Cost) of word has a thread of its own, so that health checks do not wait
+//! connections meanwhile. Each kind of word has a thread of its own, so that health checks do not wait
 //! for long reports, or for a disk that hangs.
 
 use super::client::Client;

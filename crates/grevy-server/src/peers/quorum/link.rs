@@ -32,6 +32,8 @@ const MARGIN: usize = 16 << 10;
 const SPARE: usize = 4;
 /// Time for a closed link to send its queue, and for the other end to close.
 const LINGER: Duration = Duration::from_secs(1);
+/// Time after which Linux gives up undelivered bytes by itself.
+const USUAL_DELIVERY: Duration = Duration::from_secs(15 * 60);
 
 /// A connection, which all threads share.
 #[derive(Debug)]
@@ -247,7 +249,9 @@ impl Link {
     /// Sets how long the other end may be silent, counted from now. A leader renews this time for a learner
     /// that waits for others. If the learner's machine is gone, the undelivered pings end the link all the same.
     pub fn set_patience(&self, patience: Duration) {
-        self.socket.limit_delivery(patience.max(SHORTEST_SILENCE));
+        if let Some(time) = delivery_limit(self.dialled, patience) {
+            self.socket.limit_delivery(time);
+        }
         let heard = Instant::now();
         *self.silence.lock() = Silence { heard, patience };
         self.ear_changed.notify_one();
@@ -391,9 +395,28 @@ impl Link {
     }
 }
 
+/// Returns the time after which undelivered bytes end a link. `None` leaves that to the system.
+fn delivery_limit(dialled: bool, patience: Duration) -> Option<Duration> {
+    // A limit overrides a learner's probes. The learner would wait `initLimit` for a leader that is gone.
+    (!dialled && patience < USUAL_DELIVERY).then(|| patience.max(SHORTEST_SILENCE))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_limit_for_delivery_never_makes_a_server_wait_longer() {
+        for (dialled, patience, expected) in [
+            (false, 10, Some(10)),
+            (false, 1, Some(6)),
+            (false, 60_000, None),
+            (true, 20, None),
+        ] {
+            let limit = delivery_limit(dialled, Duration::from_secs(patience));
+            assert_eq!(limit, expected.map(Duration::from_secs));
+        }
+    }
 
     #[test]
     fn limit_is_higher_until_a_snapshot_is_sent() {
