@@ -7,6 +7,7 @@ import re
 import pytest
 
 from harness.ensemble import Ensemble
+from harness.evidence import describe
 from harness.network import Network
 from harness.paths import RUNS
 from harness.server import KINDS, JavaServer
@@ -28,8 +29,11 @@ def pytest_runtest_makereport(item):
     if report.failed:
         item.session.interop_failed = True
         item.interop_failed = True
-        for folder in getattr(item, "interop_folders", []):
-            report.sections.append(("servers' files kept in", str(folder)))
+        for launcher in getattr(item, "interop_launchers", []):
+            report.sections.append(("servers' files kept in", str(launcher.folder)))
+            # A server that replaces another one has its folder and its log.
+            for server in {server.folder: server for server in launcher.servers}.values():
+                report.sections.append((f"server {server.folder.name}", describe(server)))
     return report
 
 
@@ -67,8 +71,8 @@ def _launcher(request):
         folder = folder.with_name(f"{folder.name}-again")
     folder.mkdir(parents=True)
     launcher = Launcher(folder, request.config.getoption("--server"))
-    folders = getattr(request.node, "interop_folders", [])
-    request.node.interop_folders = [*folders, folder]
+    launchers = getattr(request.node, "interop_launchers", [])
+    request.node.interop_launchers = [*launchers, launcher]
     yield launcher
     launcher.end()
     failed = request.session.interop_failed if request.scope != "function" else request.node.interop_failed
