@@ -67,10 +67,23 @@ impl Client {
     /// Sends the request that `fill` writes for a given xid, and waits for the whole answer.
     /// `what` names the request in errors.
     pub fn ask(&mut self, what: &str, fill: impl FnOnce(&mut Vec<u8>, i32)) -> Result<()> {
+        self.expect(0, what, fill)
+    }
+
+    /// Like [`Client::ask`], for an answer with the error code `result`.
+    pub fn expect(
+        &mut self,
+        result: i32,
+        what: &str,
+        fill: impl FnOnce(&mut Vec<u8>, i32),
+    ) -> Result<()> {
         let xid = self.xid();
         fill(&mut self.out, xid);
         match self.call(xid)? {
-            0 => Ok(()),
+            err if err == result => Ok(()),
+            0 => Err(Failure::new(format!(
+                "{what} did not fail with error {result}"
+            ))),
             err => Err(Failure::new(format!("{what} failed with error {err}"))),
         }
     }

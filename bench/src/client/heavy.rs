@@ -7,10 +7,10 @@ use crate::failure::Result;
 /// The largest size of a request. Requests of this size have up to 1 MiB.
 pub const LARGEST: usize = 25_000;
 /// Bytes of data for each unit of size.
-const DATA: usize = 40;
+pub(super) const DATA: usize = 40;
 /// Number of znodes that one preparing transaction creates.
 const CHUNK: usize = 5_000;
-const ANY_VERSION: i32 = -1;
+pub(super) const ANY_VERSION: i32 = -1;
 
 /// Kinds of requests that can be large, or that can have large answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,19 +61,21 @@ impl Heavy {
         }
     }
 
-    /// Creates what only the session of `client` can have.
-    pub fn prepare_session(self, client: &mut Client, size: usize) -> Result<()> {
-        if self != Heavy::GetEphemerals {
-            return Ok(());
+    /// Creates what only the session of `client` can have, below its `own` znode.
+    pub(super) fn prepare_session(self, client: &mut Client, own: &str, size: usize) -> Result<()> {
+        match self {
+            Heavy::GetEphemerals => create_children(client, own, size, true),
+            _ => Ok(()),
         }
-        // Sessions must not share a parent, because the names of its children are always the same.
-        let parent = format!("/e{}", crate::clock::now());
-        client.ensure(&parent, b"")?;
-        create_children(client, &parent, size, true)
+    }
+
+    /// Sends a request of `size`, and waits for the answer.
+    pub(super) fn ask(self, client: &mut Client, size: usize) -> Result<()> {
+        client.ask(self.name(), |out, xid| self.write(out, xid, size))
     }
 
     /// Appends a request of `size` with the given `xid`.
-    pub fn write(self, out: &mut Vec<u8>, xid: i32, size: usize) {
+    fn write(self, out: &mut Vec<u8>, xid: i32, size: usize) {
         let parent = parent(size);
         let paths = || children(&parent, 0..size);
         wire::frame(out, |out| match self {
@@ -146,7 +148,12 @@ pub fn prepare(client: &mut Client, size: usize) -> Result<()> {
     create_children(client, &parent(size), size, false)
 }
 
-fn create_children(client: &mut Client, parent: &str, count: usize, ephemeral: bool) -> Result<()> {
+pub(super) fn create_children(
+    client: &mut Client,
+    parent: &str,
+    count: usize,
+    ephemeral: bool,
+) -> Result<()> {
     for first in (0..count).step_by(CHUNK) {
         client.ask("creating znodes", |out, xid| {
             wire::frame(out, |out| {
@@ -166,11 +173,14 @@ fn data_path(size: usize) -> String {
     format!("/d{size}")
 }
 
-fn parent(size: usize) -> String {
+pub(super) fn parent(size: usize) -> String {
     format!("/n{size}")
 }
 
-fn children(parent: &str, numbers: std::ops::Range<usize>) -> impl Iterator<Item = String> {
+pub(super) fn children(
+    parent: &str,
+    numbers: std::ops::Range<usize>,
+) -> impl Iterator<Item = String> {
     numbers.map(move |number| format!("{parent}/{number:05}"))
 }
 
@@ -181,12 +191,12 @@ fn multi(out: &mut Vec<u8>, xid: i32, code: i32, fill: impl FnOnce(&mut Vec<u8>)
 }
 
 /// A path, and that no watch is wanted.
-fn read_record(out: &mut Vec<u8>, path: &str) {
+pub(super) fn read_record(out: &mut Vec<u8>, path: &str) {
     wire::buffer(out, path.as_bytes());
     out.push(0);
 }
 
-fn version_record(out: &mut Vec<u8>, path: &str) {
+pub(super) fn version_record(out: &mut Vec<u8>, path: &str) {
     wire::buffer(out, path.as_bytes());
     out.extend_from_slice(&ANY_VERSION.to_be_bytes());
 }

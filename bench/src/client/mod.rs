@@ -1,13 +1,16 @@
 //! A small ZooKeeper client for the load generator.
 
+mod asker;
 mod blocking;
 mod connection;
+pub mod further;
 mod heavy;
 mod pool;
 mod probe;
 pub mod tls;
 pub mod wire;
 
+pub use asker::{Asker, Large};
 pub use blocking::Client;
 pub use connection::{Connection, DATA_BYTES, MULTI_SETS, Operation};
 pub use heavy::{Heavy, LARGEST, prepare};

@@ -10,25 +10,49 @@ use std::fmt;
 pub mod op {
     pub const CREATE: i32 = 1;
     pub const DELETE: i32 = 2;
+    pub const EXISTS: i32 = 3;
     pub const GET_DATA: i32 = 4;
     pub const SET_DATA: i32 = 5;
+    pub const GET_ACL: i32 = 6;
+    pub const SET_ACL: i32 = 7;
     pub const GET_CHILDREN: i32 = 8;
+    pub const SYNC: i32 = 9;
     pub const PING: i32 = 11;
     pub const GET_CHILDREN2: i32 = 12;
     pub const CHECK: i32 = 13;
     pub const MULTI: i32 = 14;
+    pub const CREATE2: i32 = 15;
+    pub const CHECK_WATCHES: i32 = 17;
+    pub const REMOVE_WATCHES: i32 = 18;
+    pub const CREATE_CONTAINER: i32 = 19;
+    pub const CREATE_TTL: i32 = 21;
     pub const MULTI_READ: i32 = 22;
+    pub const AUTH: i32 = 100;
     pub const SET_WATCHES: i32 = 101;
     pub const GET_EPHEMERALS: i32 = 103;
     pub const COUNT_CHILDREN: i32 = 104;
     pub const SET_WATCHES_2: i32 = 105;
+    pub const ADD_WATCH: i32 = 106;
+    pub const WHO_AM_I: i32 = 107;
     pub const CLOSE: i32 = -11;
+
+    // Operations of ClickHouse Keeper.
+    pub const FILTERED_LIST: i32 = 500;
+    pub const CHECK_NOT_EXISTS: i32 = 501;
+    pub const CREATE_IF_NOT_EXISTS: i32 = 502;
+    pub const REMOVE_RECURSIVE: i32 = 503;
+    pub const CHECK_STAT: i32 = 504;
+    pub const TRY_REMOVE: i32 = 505;
+    pub const LIST_WITH_STAT_AND_DATA: i32 = 506;
+    pub const LIST_RECURSIVE: i32 = 507;
 }
 
 /// The xid of a watch event.
 pub const XID_EVENT: i32 = -1;
 /// The xid of a ping and of its answer.
 pub const XID_PING: i32 = -2;
+/// `NONODE`.
+pub const ERR_NO_NODE: i32 = -101;
 /// `NODEEXISTS`.
 pub const ERR_NODE_EXISTS: i32 = -110;
 
@@ -219,6 +243,10 @@ pub fn frame(out: &mut Vec<u8>, fill: impl FnOnce(&mut Vec<u8>)) {
     fill(out);
     let length = (out.len() - start - 4) as u32;
     out[start..start + 4].copy_from_slice(&length.to_be_bytes());
+}
+
+pub fn int(out: &mut Vec<u8>, value: i32) {
+    out.extend_from_slice(&value.to_be_bytes());
 }
 
 #[inline]

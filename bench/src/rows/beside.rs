@@ -1,7 +1,7 @@
 //! `beside`: measures gets and sets of ordinary clients beside clients that ask for much.
 
 use super::{Bench, ready};
-use crate::client::{Client, Heavy, LARGEST, prepare};
+use crate::client::{Asker, Client, LARGEST, Large, further, prepare};
 use crate::clock::{self, SECOND};
 use crate::failure::Result;
 use crate::load::fixed::{self, Stream, histogram};
@@ -27,7 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 enum Neighbour {
     None,
     /// Sends the largest requests of a kind, one after another.
-    Asks(Heavy),
+    Asks(Large),
     /// Opens sessions and leaves them.
     Reconnects,
 }
@@ -36,26 +36,24 @@ impl Neighbour {
     const fn name(self) -> &'static str {
         match self {
             Neighbour::None => "nobody",
-            Neighbour::Asks(heavy) => heavy.name(),
+            Neighbour::Asks(work) => work.name(),
             Neighbour::Reconnects => "new sessions",
         }
     }
 
     /// Sends requests until `stop` is true.
     fn disturb(self, target: &Target, stop: &AtomicBool) -> Result<()> {
-        let connect = || Client::connect(target.address, PATIENCE);
         match self {
             Neighbour::None => {}
-            Neighbour::Asks(heavy) => {
-                let mut client = connect()?;
-                heavy.prepare_session(&mut client, LARGEST)?;
+            Neighbour::Asks(work) => {
+                let mut asker = Asker::connect(target.address, work, LARGEST)?;
                 while !stop.load(Ordering::Relaxed) {
-                    client.ask(heavy.name(), |out, xid| heavy.write(out, xid, LARGEST))?;
+                    asker.repeat()?;
                 }
             }
             Neighbour::Reconnects => {
                 while !stop.load(Ordering::Relaxed) {
-                    drop(connect()?);
+                    drop(Client::connect(target.address, PATIENCE)?);
                 }
             }
         }
@@ -64,14 +62,17 @@ impl Neighbour {
 }
 
 pub fn measure(bench: &mut Bench<'_>, kind: Kind) -> Result<()> {
-    let home = bench.launcher.home(kind, "beside", 1_000_000)?;
+    let mut home = bench.launcher.home(kind, "beside", 1_000_000)?;
+    if kind == Kind::Grevy {
+        home.add(further::SETTINGS);
+    }
     let mut child = home.start()?;
     let mut client = ready(&mut child)?;
     let target = child.target;
     prepare(&mut client, LARGEST)?;
     keys::make_directories(&mut client, KEYS)?;
     closed::fill(&target, KEYS)?;
-    let asks = Heavy::ALL.into_iter().map(Neighbour::Asks);
+    let asks = Large::all(kind == Kind::Grevy).map(Neighbour::Asks);
     // The first measurement only warms the server up.
     let mut is_warm = false;
     for neighbour in [Neighbour::None, Neighbour::None]

@@ -15,10 +15,6 @@ const PARTS: usize = 1000;
 const BATCH: usize = 100;
 const ROUNDS: usize = 21;
 
-/// Operations of ClickHouse Keeper.
-const REMOVE_RECURSIVE: i32 = 503;
-const LIST_WITH_STAT_AND_DATA: i32 = 506;
-
 pub fn measure(bench: &mut Bench<'_>, kind: Kind) -> Result<()> {
     let mut home = bench.launcher.home(kind, ROW, 1_000_000)?;
     home.add("grevy.clickhouse=true\njute.maxbuffer=8388608\n");
@@ -66,7 +62,7 @@ fn fill(client: &mut Client) -> Result<()> {
 fn read_at_once(client: &mut Client) -> Result<()> {
     client.ask("listWithStatAndData", |out, xid| {
         wire::frame(out, |out| {
-            wire::header(out, xid, LIST_WITH_STAT_AND_DATA);
+            wire::header(out, xid, wire::op::LIST_WITH_STAT_AND_DATA);
             wire::buffer(out, b"/t");
             // No watch, all children, with Stat and data.
             out.extend_from_slice(&[0, 0, 1, 1]);
@@ -94,7 +90,7 @@ fn list(client: &mut Client) -> Result<()> {
 fn drop_at_once(client: &mut Client) -> Result<()> {
     client.ask("removeRecursive", |out, xid| {
         wire::frame(out, |out| {
-            wire::header(out, xid, REMOVE_RECURSIVE);
+            wire::header(out, xid, wire::op::REMOVE_RECURSIVE);
             wire::buffer(out, b"/t");
             out.extend_from_slice(&[0xff; 4]);
         });

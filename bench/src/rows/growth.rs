@@ -1,7 +1,7 @@
 //! `growth`: measures how the processor time of a request grows with its size.
 
 use super::{Bench, ready};
-use crate::client::{Client, Heavy, LARGEST, prepare};
+use crate::client::{Asker, LARGEST, Large, further, prepare};
 use crate::clock;
 use crate::failure::Result;
 use crate::report::Figure;
@@ -16,19 +16,21 @@ const ROUNDS: usize = 20;
 const WARMUP: usize = 10;
 
 pub fn measure(bench: &mut Bench<'_>, kind: Kind) -> Result<()> {
-    let home = bench.launcher.home(kind, "growth", 1_000_000)?;
+    let mut home = bench.launcher.home(kind, "growth", 1_000_000)?;
+    if kind == Kind::Grevy {
+        home.add(further::SETTINGS);
+    }
     let mut child = home.start()?;
     let mut client = ready(&mut child)?;
     for size in SIZES {
         prepare(&mut client, size)?;
     }
-    for heavy in Heavy::ALL {
+    for work in Large::all(kind == Kind::Grevy) {
         let mut costs = Vec::new();
         for size in SIZES {
             // A session of its own, so that ephemeral znodes and watches end with it.
-            let mut client = ready(&mut child)?;
-            heavy.prepare_session(&mut client, size)?;
-            costs.push(cost(&child.target, &mut client, heavy, size)?);
+            let mut asker = Asker::connect(child.target.address, work, size)?;
+            costs.push(cost(&child.target, &mut asker)?);
         }
         let exponents: Vec<f64> = costs
             .windows(2)
@@ -36,7 +38,7 @@ pub fn measure(bench: &mut Bench<'_>, kind: Kind) -> Result<()> {
             .collect();
         let steepest = exponents.into_iter().fold(f64::NEG_INFINITY, f64::max);
         let largest = costs[SIZES.len() - 1] / 1e6;
-        let name = heavy.name();
+        let name = work.name();
         for (figure, value) in [
             (Figure::lower(name, "ms at the largest"), largest),
             (Figure::lower(name, "exponent"), steepest),
@@ -50,12 +52,11 @@ pub fn measure(bench: &mut Bench<'_>, kind: Kind) -> Result<()> {
     Ok(())
 }
 
-/// Nanoseconds of the server's processor time for a request.
-fn cost(target: &Target, client: &mut Client, heavy: Heavy, size: usize) -> Result<f64> {
-    let mut ask = || client.ask(heavy.name(), |out, xid| heavy.write(out, xid, size));
-    (0..WARMUP).try_for_each(|_| ask())?;
+/// Nanoseconds of the server's processor time for one repetition of the work.
+fn cost(target: &Target, asker: &mut Asker) -> Result<f64> {
+    (0..WARMUP).try_for_each(|_| asker.repeat())?;
     let (start, before) = (clock::now(), target.cpu()?);
-    (0..ROUNDS).try_for_each(|_| ask())?;
+    (0..ROUNDS).try_for_each(|_| asker.repeat())?;
     let nanoseconds = match before.zip(target.cpu()?) {
         Some((before, after)) => after.since(before),
         // The process is not known.
