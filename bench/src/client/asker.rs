@@ -44,8 +44,6 @@ pub struct Asker {
     pub(super) size: usize,
     /// A znode that no other client uses.
     pub(super) own: String,
-    /// Number of repetitions so far.
-    pub(super) rounds: usize,
 }
 
 impl Asker {
@@ -60,7 +58,6 @@ impl Asker {
             size,
             // A running server may still have the znodes of an earlier run.
             own: format!("/o{}-{number}", std::process::id()),
-            rounds: 0,
         };
         asker.client.ensure(&asker.own, b"")?;
         match work {
@@ -72,7 +69,6 @@ impl Asker {
 
     /// Does the work once.
     pub fn repeat(&mut self) -> Result<()> {
-        self.rounds += 1;
         match self.work {
             Large::Compared(heavy) => heavy.ask(&mut self.client, self.size),
             Large::Further(further) => (further.repeat)(self),

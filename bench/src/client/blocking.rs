@@ -2,13 +2,13 @@
 
 use super::wire;
 use crate::failure::{Failure, Result};
-use std::io::{Read, Write};
+use std::io::{BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 /// One session on one blocking socket.
 pub struct Client {
-    socket: TcpStream,
+    socket: BufReader<TcpStream>,
     next_xid: i32,
     /// The transaction in the last reply.
     zxid: i64,
@@ -23,7 +23,7 @@ impl Client {
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(patience))?;
         let mut client = Client {
-            socket,
+            socket: BufReader::with_capacity(64 << 10, socket),
             next_xid: 1,
             zxid: 0,
             out: Vec::new(),
@@ -139,24 +139,17 @@ impl Client {
     }
 
     fn send(&mut self) -> Result<()> {
-        self.socket.write_all(&self.out)?;
+        self.socket.get_mut().write_all(&self.out)?;
         self.out.clear();
         Ok(())
     }
 
     fn receive(&mut self) -> Result<()> {
-        let mut bytes = vec![0; 4];
-        self.socket.read_exact(&mut bytes)?;
-        // The buffer grows as bytes arrive, so a wrong length does not allocate memory.
-        while wire::next_frame(&bytes)?.is_none() {
-            let mut chunk = [0; 64 << 10];
-            let missing = wire::i32_at(&bytes, 0).unwrap_or(0) as usize + 4 - bytes.len();
-            let wanted = missing.min(chunk.len());
-            self.socket.read_exact(&mut chunk[..wanted])?;
-            bytes.extend_from_slice(&chunk[..wanted]);
-        }
-        self.frame.clear();
-        self.frame.extend_from_slice(&bytes[4..]);
+        let mut length = [0; 4];
+        self.socket.read_exact(&mut length)?;
+        self.frame
+            .resize(wire::frame_length(i32::from_be_bytes(length))?, 0);
+        self.socket.read_exact(&mut self.frame)?;
         Ok(())
     }
 }

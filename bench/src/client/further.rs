@@ -5,6 +5,7 @@ use super::asker::Asker;
 use super::heavy::{self, DATA, children, read_record, version_record};
 use super::wire::{self, op};
 use crate::failure::Result;
+use std::sync::atomic::{AtomicU8, Ordering};
 
 /// Lines of `zoo.cfg` without which Grevy refuses some of these operations.
 pub const SETTINGS: &str = "extendedTypesEnabled=true\ngrevy.clickhouse=true\n";
@@ -44,12 +45,16 @@ pub(super) static ALL: [Further; 14] = [
     kind("add, remove a watch", nothing, watch_a_deep_path),
     kind("setWatches2", nothing, set_recursive_watches),
     kind("auth, whoAmI", nothing, authenticate),
-    kind("ephemerals, close", nothing, close_with_ephemerals),
+    kind("ephemerals, closeSession", nothing, close_with_ephemerals),
     kind("multi with events", watch_children, set_children),
     kind("filteredList", speak_as_clickhouse, list_filtered),
     kind("list with data", speak_as_clickhouse, list_with_data),
     kind("listRecursive", speak_as_clickhouse, list_recursively),
-    kind("removeRecursive", speak_as_clickhouse, remove_recursively),
+    kind(
+        "creates, removeRecursive",
+        speak_as_clickhouse,
+        remove_recursively,
+    ),
     kind("multi of Keeper's", speak_as_clickhouse, write_if_possible),
 ];
 
@@ -96,9 +101,10 @@ fn acl(out: &mut Vec<u8>, others: usize, network: u8) {
 }
 
 fn set_acl(asker: &mut Asker) -> Result<()> {
+    static NETWORKS: AtomicU8 = AtomicU8::new(0);
     let (path, size) = (asker.own.clone(), asker.size);
-    // A server keeps equal lists only once, so each list differs from the one before.
-    let network = asker.rounds as u8;
+    // A server keeps equal lists only once, so each list differs from the last ones of all clients.
+    let network = NETWORKS.fetch_add(1, Ordering::Relaxed);
     asker.ask(op::SET_ACL, |out| {
         wire::buffer(out, path.as_bytes());
         acl(out, size, network);

@@ -123,10 +123,15 @@ pub fn next_frame(bytes: &[u8]) -> Result<Option<&[u8]>, WireError> {
     let Some(length) = i32_at(bytes, 0) else {
         return Ok(None);
     };
-    match usize::try_from(length) {
-        Ok(length) if length <= MAX_FRAME => Ok(bytes.get(4..4 + length)),
-        _ => Err(WireError::FrameLength(length)),
-    }
+    Ok(bytes.get(4..4 + frame_length(length)?))
+}
+
+/// Checks the length that a frame claims to have.
+#[inline]
+pub fn frame_length(claimed: i32) -> Result<usize, WireError> {
+    let length = usize::try_from(claimed).ok();
+    let length = length.filter(|length| *length <= MAX_FRAME);
+    length.ok_or(WireError::FrameLength(claimed))
 }
 
 /// Returns the session timeout in a connect response, in milliseconds. 0 or less means that the
