@@ -2,6 +2,7 @@
 
 use super::{Preparer, next_version, parent_of};
 use crate::ephemeral_type::EphemeralType;
+use crate::warm::AT_ONCE;
 use grevy_proto::acl::perms;
 use grevy_proto::request::{Delete, PathOnly};
 use grevy_proto::txn::{DeleteTxn, Txn};
@@ -65,16 +66,39 @@ impl Preparer<'_> {
 
     /// Records that the znode is deleted, and updates its parent.
     pub(super) fn remove(&mut self, path: &str) {
-        let zxid = self.context.zxid;
-        let parent_path = path.rsplit_once('/').map_or("", |(parent, _)| parent);
-        let at = self.at(parent_path);
-        if let Some(parent) = self.look(at) {
-            let digest = parent.digest();
-            let mut parent = parent.edit(parent_path);
-            parent.child_count = parent.child_count.saturating_sub(1);
-            parent.update_stat(self.counts(parent_path), |stat| stat.pzxid = zxid);
-            self.write(at, digest, Some(parent));
+        self.remove_children(parent(path), 1);
+        self.remove_alone(path);
+    }
+
+    /// Like [`Preparer::remove`] for each of many paths. Children must come before their parents.
+    pub(super) fn remove_all(&mut self, paths: &[impl AsRef<str>]) {
+        for some in paths.chunks(AT_ONCE) {
+            let bytes = some.iter().map(|path| path.as_ref().as_bytes());
+            self.pending.warm(self.tree, bytes);
+            for siblings in some.chunk_by(|a, b| parent(a.as_ref()) == parent(b.as_ref())) {
+                self.remove_children(parent(siblings[0].as_ref()), siblings.len());
+                for path in siblings {
+                    self.remove_alone(path.as_ref());
+                }
+            }
         }
+    }
+
+    /// Records that a znode loses `count` children.
+    fn remove_children(&mut self, path: &str, count: usize) {
+        let zxid = self.context.zxid;
+        let at = self.at(path);
+        if let Some(znode) = self.look(at) {
+            let digest = znode.digest();
+            let mut znode = znode.edit(path);
+            znode.child_count = znode.child_count.saturating_sub(count);
+            znode.update_stat(self.counts(path), |stat| stat.pzxid = zxid);
+            self.write(at, digest, Some(znode));
+        }
+    }
+
+    /// Records that a znode is deleted, and leaves its parent as it is.
+    fn remove_alone(&mut self, path: &str) {
         let at = self.at(path);
         if let Some(znode) = self.look(at) {
             let (digest, bytes) = (znode.digest(), znode.data_len());
@@ -82,6 +106,11 @@ impl Preparer<'_> {
             self.add_usage(path, -(bytes as i64), -1);
         }
     }
+}
+
+/// Returns the path of the parent; the empty one for the root.
+fn parent(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |(parent, _)| parent)
 }
 
 /// Returns the parent's path. Built-in znodes are refused.

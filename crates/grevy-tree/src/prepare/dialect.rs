@@ -142,13 +142,15 @@ impl Preparer<'_> {
             return Ok(());
         }
         // Children come before their parents, because their paths are greater.
-        for path in self.subtree(top, request.limit())?.into_iter().rev() {
-            self.remove(&path);
-            txns.push(Txn::Delete(DeleteTxn {
+        let paths = self.subtree(top, request.limit())?;
+        let paths: Vec<String> = paths.into_iter().rev().collect();
+        self.remove_all(&paths);
+        txns.extend(paths.into_iter().map(|path| {
+            Txn::Delete(DeleteTxn {
                 path: Cow::Owned(path),
                 container: false,
-            }));
-        }
+            })
+        }));
         Ok(())
     }
 
@@ -180,21 +182,20 @@ impl Preparer<'_> {
                 // Its children are to be deleted as well.
                 continue;
             };
-            // If the znode is to be deleted and created again, its children are to be deleted, too.
-            let applied = tree.get(&path);
-            let applied = applied.filter(|it| it.persisted().czxid == znode.stat().czxid);
-            let children = applied.into_iter().flat_map(|znode| znode.children());
             self.permit(&znode, perms::DELETE)?;
-            if paths.contains(&path) {
+            let applied = (znode.child_count() > 0).then(|| tree.get(&path)).flatten();
+            // If the znode is to be deleted and created again, its children are to be deleted, too.
+            let applied = applied.filter(|it| it.persisted().czxid == znode.stat().czxid);
+            let family = applied.map(|it| (path.clone(), it.children()));
+            let bytes = path.len() + DELETION;
+            if !paths.insert(path) {
                 continue;
             }
-            let left = self.room.checked_sub(path.len() + DELETION);
-            self.room = left.ok_or(ErrorCode::NotEmpty)?;
-            if paths.len() >= limit {
+            self.room = self.room.checked_sub(bytes).ok_or(ErrorCode::NotEmpty)?;
+            if paths.len() > limit {
                 return Err(ErrorCode::NotEmpty);
             }
-            paths.insert(path.clone());
-            families.push((path, children));
+            families.extend(family);
         }
     }
 }

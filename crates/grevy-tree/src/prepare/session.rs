@@ -2,7 +2,6 @@
 
 use super::Preparer;
 use crate::ephemeral_type::EphemeralType;
-use crate::warm::AT_ONCE;
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
 use grevy_proto::ErrorCode;
@@ -32,13 +31,7 @@ impl Preparer<'_> {
         paths.extend(new.map(|path| Cow::Owned(path.into())));
         // Sort, so that the result does not depend on which transactions are already applied.
         paths.sort_unstable();
-        for some in paths.chunks(AT_ONCE) {
-            self.pending
-                .warm(self.tree, some.iter().map(|path| path.as_bytes()));
-            for path in some {
-                self.remove(path);
-            }
-        }
+        self.remove_all(&paths);
         if !self.context.config.close_session_paths {
             return Ok(Txn::CloseSession(None));
         }

@@ -82,3 +82,52 @@ fn work_of_many_removals_grows_with_their_number_only() {
     let (few, many) = (work(100), work(400));
     assert!(many < 5 * few, "{few} records, then {many}");
 }
+
+/// Proposes `/a` with 70 children, which are removed in three groups. Some of them have 40 children.
+fn with_families(children: &str, applied: bool) -> Leader {
+    let mut leader = Leader::new();
+    leader.propose("create /a");
+    for n in 0..70 {
+        if n % 30 > 0 {
+            leader.propose(&format!("create /a/{n} {children}"));
+            continue;
+        }
+        leader.propose(&format!("create /a/{n}"));
+        for m in 0..40 {
+            leader.propose(&format!("create /a/{n}/{m} {children}"));
+        }
+    }
+    if applied {
+        leader.apply_all();
+    }
+    leader
+}
+
+#[test]
+fn a_removal_of_large_families_leaves_nothing_and_can_be_undone() {
+    for applied in [false, true] {
+        let mut leader = with_families("flags=0", applied);
+        let failed = leader.propose_dialect(&["remove /a", "check /a"].map(String::from));
+        assert!(failed.contains("error"), "{failed}");
+        let txn = leader.propose_dialect(&["remove /a".into()]);
+        assert_eq!(txn.matches("delete").count(), 1 + 70 + 3 * 40);
+        assert_eq!(leader.propose("create /a"), "create /a 2");
+        leader.apply_all();
+    }
+}
+
+#[test]
+fn parents_can_be_deleted_once_the_end_of_their_childrens_session_is_proposed() {
+    for applied in [false, true] {
+        let mut leader = with_families("flags=1", applied);
+        leader.propose("closeSession");
+        for path in ["/a/0", "/a/30", "/a/60"] {
+            let early = leader.propose("delete /a s=2");
+            assert!(early.starts_with("error"), "{early}");
+            let delete = format!("delete {path}");
+            assert_eq!(leader.propose(&format!("{delete} s=2")), delete);
+        }
+        assert_eq!(leader.propose("delete /a s=2"), "delete /a");
+        leader.apply_all();
+    }
+}
