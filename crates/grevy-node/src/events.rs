@@ -24,6 +24,8 @@ use grevy_tree::watch::WatcherId;
 
 /// Number of watchers from which on the writer's reply is sent ahead of their events.
 const MANY: usize = 100;
+/// Number of watchers that fit into the smallest allocation.
+const FEW: usize = 6;
 /// Most connections that get events before others may read the tree.
 const CONNECTIONS_AT_ONCE: usize = 1024;
 /// Deliveries from which on a round takes no further events. This bounds the memory and the time for sorting.
@@ -79,11 +81,13 @@ impl Events {
                 let mut frame = Vec::new();
                 encode_notification(self.zxid, kind, path, &mut frame);
                 let is_open = config.permits(acl, perms::READ, &[]);
+                let mut watchers = Vec::with_capacity(FEW);
+                watchers.push(watcher);
                 self.events.push(Event {
                     kind,
                     frame,
                     acl: (!is_open).then(|| acl.clone()),
-                    watchers: Vec::from([watcher]),
+                    watchers,
                 });
             });
         });

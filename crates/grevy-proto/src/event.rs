@@ -37,6 +37,9 @@ const SYNC_CONNECTED: i32 = 3;
 /// Appends the frame of a notification: header, type, state, path. `zxid`: the event's transaction
 /// (since 3.9), or -1 for an event that the client missed while disconnected.
 pub fn encode_notification(zxid: Zxid, kind: EventType, path: &str, out: &mut Vec<u8>) {
+    /// Bytes of the frame without the path. An empty buffer would grow four times to hold them.
+    const FIXED: usize = 32;
+    out.reserve(FIXED + path.len());
     frame(out, |out| {
         Xid::NOTIFICATION.encode(out);
         zxid.encode(out);

@@ -172,9 +172,11 @@ impl Paths {
 fn hashes(hasher: &FixedState, path: &str) -> impl Iterator<Item = (usize, u32)> {
     let mut state = hasher.build_hasher();
     let mut end = 0;
-    path.split('/').enumerate().map(move |(n, name)| {
+    // Searching for a character takes three times as long if the names are short.
+    let names = path.as_bytes().split(|byte| *byte == b'/');
+    names.enumerate().map(move |(n, name)| {
         end += name.len() + usize::from(n > 0);
-        state.write(name.as_bytes());
+        state.write(name);
         (end, shorten(state.finish()))
     })
 }
