@@ -11,6 +11,7 @@
 //! granted it, and the answer must not overtake theirs.
 
 use crate::connection::ClientId;
+use crate::effort;
 use crate::request::Request;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -141,11 +142,11 @@ impl Forwarding {
         self.count
     }
 
-    /// Bytes of all requests with at least `least` bytes.
-    pub fn long_writes(&self, least: usize) -> usize {
-        let waiting = self.sessions.values().flatten();
-        let each = waiting.map(|waiting| waiting.request.record.len());
-        each.filter(|len| *len >= least).sum()
+    /// The [effort] for all requests that take long.
+    pub fn long_writes(&self) -> usize {
+        let requests = self.sessions.values().flatten().map(|it| &it.request);
+        let each = requests.map(|request| effort::of_record(request.op, &request.record));
+        each.filter(|effort| *effort >= effort::LONG).sum()
     }
 
     /// Adds a request, to be sent with [`Waiting::packet`].

@@ -11,6 +11,7 @@ pub mod clients;
 pub mod config;
 pub mod connection;
 pub mod dialect;
+pub mod effort;
 pub mod node;
 mod read_only;
 pub mod reads;

@@ -21,6 +21,7 @@
 use crate::config::NodeConfig;
 use crate::connection::ClientId;
 use crate::digest_log::DigestLog;
+use crate::effort;
 use crate::forwarding::Forwarding;
 use crate::forwarding::SyncOf;
 use crate::local_sessions::LocalSessions;
@@ -48,9 +49,6 @@ use grevy_zab::{
     EnsembleMembers, LinkId, Memberships, Origin, Output as PeerOutput, Part, Peer, PeerConfig,
     Recovered, Written,
 };
-
-/// A multi is long from this length on, in bytes.
-const LONG: usize = 64 << 10;
 
 /// Whether the node serves.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -362,14 +360,13 @@ impl Node {
         self.queue.len() + self.forwarding.len()
     }
 
-    /// Bytes of all long multis that are under way and not applied yet. Others have to wait for them.
+    /// The [effort] for all long writes that are under way and not applied yet. Others have to wait for them.
     pub fn long_writes(&self) -> usize {
-        let len = |queued: &Queued| match queued {
-            Queued::Txn { header, entry, .. } if header.op == OpCode::Multi.wire() => entry.len(),
+        let decided = self.queue.iter().map(|queued| match queued {
+            Queued::Txn { entry, .. } => effort::of_long_entry(entry),
             _ => 0,
-        };
-        let decided = self.queue.iter().map(len).filter(|len| *len >= LONG);
-        decided.sum::<usize>() + self.forwarding.long_writes(LONG)
+        });
+        decided.sum::<usize>() + self.forwarding.long_writes()
     }
 
     /// The last transaction that is decided.

@@ -6,6 +6,7 @@ mod confirmed;
 mod dialect;
 mod dialect_of_ensembles;
 mod digest;
+mod effort;
 mod elections;
 mod ensemble;
 mod everything;

@@ -570,9 +570,7 @@ impl Client {
             }
             if !is_apart && apart::takes_long(op, frame, &wire.conn, view) {
                 let next = match known {
-                    Some(OpCode::Multi | OpCode::CloseSession | OpCode::RemoveRecursive) => {
-                        Next::LongWrite
-                    }
+                    _ if is_write() || known == Some(OpCode::CloseSession) => Next::LongWrite,
                     // The thread that applies the write before this read would have to answer it.
                     _ if wire.conn.wait_for_answers() => Next::Later,
                     _ => Next::LongRead,

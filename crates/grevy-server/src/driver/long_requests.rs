@@ -24,7 +24,7 @@ const PATIENCE: Duration = Duration::from_millis(500);
 const NOTICED: Duration = Duration::from_millis(2);
 /// Longest wait of reads for the writes that came during the last one.
 const MOST_REST: Duration = Duration::from_millis(20);
-/// Most bytes of long writes under way, behind which the next one is decided.
+/// Most [effort](grevy_node::effort) for long writes under way, behind which the next one is decided.
 const MOST: usize = 512 << 10;
 
 /// A request that takes long, with everything that is needed to handle it.

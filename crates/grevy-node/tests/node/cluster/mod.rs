@@ -319,6 +319,10 @@ impl Cluster {
         self.servers[at].run.as_ref().unwrap().tree.last_zxid()
     }
 
+    pub fn long_writes(&self, at: usize) -> usize {
+        self.servers[at].run.as_ref().unwrap().node.long_writes()
+    }
+
     pub fn digest(&self, at: usize) -> i64 {
         self.servers[at].run.as_ref().unwrap().tree.digest()
     }

@@ -5,7 +5,7 @@ use super::serve::State;
 use super::{Client, HEADER, Sent, Serve, answer_len};
 use crate::clients::word::Word;
 use grevy_node::dialect::SpokenDialect;
-use grevy_node::{Connection, Time, View};
+use grevy_node::{Connection, Time, View, effort};
 use grevy_proto::dialect::{Part, alone, decode_parts};
 use grevy_proto::{OpCode, Reader, SessionId};
 use grevy_tree::Tree;
@@ -13,7 +13,7 @@ use std::borrow::Cow;
 use std::task::{Context, Poll};
 
 /// A request of many parts takes long from this length on, in bytes.
-pub(super) const LONG: usize = 64 << 10;
+pub(super) const LONG: usize = effort::LONG;
 /// Requests about a session's ephemeral znodes, and deletions of subtrees, take long from this number of znodes on.
 const MANY_ZNODES: usize = 2_000;
 /// Reads take long from this expected length of the answer on, in bytes: a list of 50,000 children.
@@ -32,7 +32,7 @@ pub(super) fn takes_long<W>(op: i32, frame: &[u8], conn: &Connection, view: View
         OpCode::Multi | OpCode::RemoveRecursive if conn.speaks() == SpokenDialect::Keeper => {
             frame.len() >= LONG || removed_below(op, frame, view.tree) >= MANY_ZNODES
         }
-        OpCode::Multi | OpCode::SetWatches | OpCode::SetWatches2 => frame.len() >= LONG,
+        OpCode::SetWatches | OpCode::SetWatches2 => frame.len() >= LONG,
         OpCode::GetEphemerals | OpCode::CloseSession => {
             let session = conn.session().unwrap_or(SessionId::NONE);
             view.tree.ephemerals_count_of(session) >= MANY_ZNODES
@@ -42,7 +42,7 @@ pub(super) fn takes_long<W>(op: i32, frame: &[u8], conn: &Connection, view: View
         OpCode::FilteredList | OpCode::ListWithStatAndData | OpCode::ListRecursive => {
             answer() >= LONG_SEARCH
         }
-        _ => false,
+        _ => frame.len() >= LONG && effort::of_record(op, &frame[HEADER..]) >= LONG,
     }
 }
 
@@ -162,7 +162,7 @@ mod tests {
     use grevy_node::{ClientId, NodeConfig};
     use grevy_proto::dialect::Recursive;
     use grevy_proto::multi::{MultiOp, encode_multi};
-    use grevy_proto::request::{Read, RequestHeader};
+    use grevy_proto::request::{Create, Read};
     use grevy_proto::txn::{CreateKind, CreateTxn, Txn, TxnHeader};
     use grevy_proto::{Acl, Encode as _, Xid, Zxid};
     use grevy_tree::{TreeConfig, WatchTable};
@@ -213,19 +213,38 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_short_request_takes_long_if_its_answer_is_long() {
-        let tree = tree_of(&[("/a", &vec![b'x'; 1_000_000])]);
+    fn is_long(op: OpCode, record: &[u8], tree: &Tree) -> bool {
         let conn = Connection::new(ClientId(1), IpAddr::V4(Ipv4Addr::LOCALHOST), Time(0));
         let (watches, config) = (RefCell::new(WatchTable::new(1)), NodeConfig::default());
         let view = View {
             now: Time(0),
-            tree: &tree,
+            tree,
             watches: &watches,
             config: &config,
         };
-        let op = OpCode::MultiRead.wire();
-        for (count, is_long) in [(0, false), (2, false), (3, true)] {
+        let frame = [&[0; HEADER], record].concat();
+        takes_long(op.wire(), &frame, &conn, view)
+    }
+
+    #[test]
+    fn a_create_takes_long_if_its_list_is_long_but_not_for_its_data() {
+        let data = vec![b'x'; 1_000_000];
+        for (entries, expected) in [(1, false), (10_000, true)] {
+            let create = Create {
+                path: "/a".into(),
+                data: Some(&data),
+                acl: vec![Acl::OPEN; entries],
+                flags: 0,
+            };
+            let is_long = is_long(OpCode::Create2, &create.to_bytes(), &tree_of(&[]));
+            assert_eq!(is_long, expected, "{entries} entries");
+        }
+    }
+
+    #[test]
+    fn a_short_request_takes_long_if_its_answer_is_long() {
+        let tree = tree_of(&[("/a", &vec![b'x'; 1_000_000])]);
+        for (count, expected) in [(0, false), (2, false), (3, true)] {
             let read = || Read {
                 path: "/a".into(),
                 watch: false,
@@ -233,13 +252,10 @@ mod tests {
             let reads: Vec<_> = (0..count)
                 .map(|_| MultiOp::Read(OpCode::GetData, read()))
                 .collect();
-            let mut frame = RequestHeader { xid: Xid(1), op }.to_bytes();
-            encode_multi(&reads, &mut frame);
-            assert_eq!(
-                takes_long(op, &frame, &conn, view),
-                is_long,
-                "{count} reads"
-            );
+            let mut record = Vec::new();
+            encode_multi(&reads, &mut record);
+            let is_long = is_long(OpCode::MultiRead, &record, &tree);
+            assert_eq!(is_long, expected, "{count} reads");
         }
     }
 }

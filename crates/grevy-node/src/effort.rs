@@ -1,0 +1,47 @@
+//! Tells by a write's record whether deciding and applying it takes long. Data costs little, because it is
+//! only copied. Parts of a multi, entries of an access control list and paths are looked at one by one.
+
+use grevy_proto::txn::TxnHeader;
+use grevy_proto::{Decode as _, OpCode, Reader};
+
+/// A write takes long from this effort on.
+pub const LONG: usize = 64 << 10;
+/// A path in the end of a session causes as much work as a part of a multi that is this many times as long.
+const BARE_PATH: usize = 3;
+
+/// Returns the effort for a request or a transaction with this record, in bytes of a multi that takes equally long.
+#[inline]
+pub fn of_record(op: OpCode, record: &[u8]) -> usize {
+    match op {
+        OpCode::Multi | OpCode::DialectMulti | OpCode::SetAcl => record.len(),
+        // Only the transaction lists the paths, and only with `closeSessionTxn.enabled`.
+        OpCode::CloseSession => record.len() * BARE_PATH,
+        OpCode::Create
+        | OpCode::Create2
+        | OpCode::CreateContainer
+        | OpCode::CreateTtl
+        | OpCode::CreateIfNotExists => behind_data(record).map_or(0, <[u8]>::len),
+        _ => 0,
+    }
+}
+
+/// Returns the effort for an entry of the log if that takes long, and otherwise 0.
+pub(crate) fn of_long_entry(entry: &[u8]) -> usize {
+    if entry.len() * BARE_PATH < LONG {
+        return 0;
+    }
+    let mut reader = Reader::new(entry);
+    let header = TxnHeader::decode(&mut reader).ok();
+    let op = header.and_then(|header| OpCode::from_wire(header.op));
+    let effort = op.map(|op| of_record(op, reader.rest()));
+    effort.filter(|effort| *effort >= LONG).unwrap_or(0)
+}
+
+/// Returns the rest of a create's record, which begins with the access control list.
+fn behind_data(record: &[u8]) -> Option<&[u8]> {
+    let mut reader = Reader::new(record);
+    for _path_and_data in 0..2 {
+        reader.buffer().ok()?;
+    }
+    Some(reader.rest())
+}

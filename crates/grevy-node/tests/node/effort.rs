@@ -1,0 +1,103 @@
+//! Writes that take long. The shell decides the next one only when these are applied.
+
+use crate::cluster::Cluster;
+use crate::world::World;
+use grevy_node::effort::LONG;
+use grevy_proto::request::{Create, SetAcl, SetData};
+use grevy_proto::{Acl, Encode as _, Id, OpCode};
+use std::time::Duration;
+
+/// A list of more than [`LONG`] bytes.
+fn long_list() -> Vec<Acl> {
+    let entry = |number: usize| Acl {
+        perms: 1,
+        id: Id::new("ip", format!("10.0.{}.{}", number / 256, number % 256)),
+    };
+    (0..4000).map(entry).chain([Acl::OPEN]).collect()
+}
+
+fn assert_long_until_applied(world: &mut World) {
+    assert!(world.node.long_writes() >= LONG);
+    world.sync();
+    assert_eq!(world.node.long_writes(), 0);
+}
+
+#[test]
+fn long_access_control_lists_make_long_writes() {
+    let mut world = World::new();
+    let (client, _) = world.connect();
+    for (path, op) in [("/a", OpCode::Create), ("/b", OpCode::Create2)] {
+        let create = Create {
+            path: path.into(),
+            data: None,
+            acl: long_list(),
+            flags: 0,
+        };
+        world.send(client, op, &create);
+        assert_long_until_applied(&mut world);
+    }
+    let set = SetAcl {
+        path: "/a".into(),
+        acl: long_list(),
+        version: -1,
+    };
+    world.send(client, OpCode::SetAcl, &set);
+    assert_long_until_applied(&mut world);
+}
+
+#[test]
+fn long_data_makes_no_long_write() {
+    let mut world = World::new();
+    let (client, _) = world.connect();
+    let data = vec![7; 4 * LONG];
+    let create = Create {
+        path: "/a".into(),
+        data: Some(&data),
+        acl: vec![Acl::OPEN],
+        flags: 0,
+    };
+    world.send(client, OpCode::Create, &create);
+    world.set(client, "/a", &data);
+    assert_eq!(world.unsynced().len(), 2);
+    assert_eq!(world.node.long_writes(), 0);
+}
+
+#[test]
+fn the_end_of_a_session_with_many_ephemeral_znodes_is_a_long_write() {
+    let mut world = World::new();
+    let (client, _) = world.connect();
+    for number in 0..2000 {
+        world.create(client, &format!("/{number:08}"), 1);
+        world.sync();
+    }
+    world.send(client, OpCode::CloseSession, &());
+    assert_long_until_applied(&mut world);
+}
+
+#[test]
+fn a_follower_counts_long_lists_and_no_long_data_before_its_leader_answers() {
+    let patience = Duration::from_secs(30);
+    let mut cluster = Cluster::new(3, 0, 1);
+    cluster.start_all();
+    cluster.all_serve(patience);
+    let follower = (cluster.leader().unwrap() + 1) % 3;
+    let client = cluster.connect(follower);
+    cluster.run_until("a session", patience, |c| {
+        c.session(follower, client).is_some()
+    });
+    let data = vec![7; 2 * LONG];
+    let set = SetData {
+        path: "/".into(),
+        data: Some(&data),
+        version: -1,
+    };
+    cluster.request(follower, client, OpCode::SetData, &set.to_bytes());
+    assert_eq!(cluster.long_writes(follower), 0);
+    let set = SetAcl {
+        path: "/".into(),
+        acl: long_list(),
+        version: -1,
+    };
+    cluster.request(follower, client, OpCode::SetAcl, &set.to_bytes());
+    assert!(cluster.long_writes(follower) >= LONG);
+}
