@@ -138,6 +138,8 @@ pub struct Node {
     pub(crate) revalidations: Revalidations,
     /// When the leader was last told which sessions were heard.
     pub(crate) reported: Time,
+    /// No session expires before this time, because a large one has just done so.
+    pub(crate) next_expiry: Time,
     /// Further sessions to report: heard since then, and not attached to a connection here.
     pub(crate) also_heard: Vec<(SessionId, i32)>,
     /// At a leader: when each learner last reported the sessions that it heard.
@@ -265,6 +267,7 @@ impl Node {
             resuming: BTreeMap::new(),
             revalidations: Revalidations::default(),
             reported: now.time,
+            next_expiry: Time(0),
             also_heard: Vec::new(),
             reports: BTreeMap::new(),
             last_session: mix(config.seed).cast_signed() & crate::sessions::LOW,
@@ -405,11 +408,12 @@ impl Node {
             Stopping::Finishing(deadline) => Some(deadline),
             Stopping::No | Stopping::Done => None,
         };
+        let expiry = self.clock.next_deadline().filter(|_| leads);
         let own = [
             stops,
             self.peer.next_timeout(),
             leads.then(|| self.reaper.due()),
-            self.clock.next_deadline().filter(|_| leads),
+            expiry.map(|at| at.max(self.next_expiry)),
             self.local.clock.next_deadline().filter(|_| serves),
             (self.service == Service::Paused).then(|| self.paused_since + self.patience()),
             self.read_only_due(),

@@ -24,6 +24,11 @@ pub(crate) const LOW: i64 = (1 << 56) - 1;
 /// Expired sessions and their ephemeral znodes are ended in one call until there are this many. The
 /// next call follows at once, but others have their turn in between.
 pub(crate) const AT_ONCE: usize = if cfg!(debug_assertions) { 4 } else { 512 };
+/// Number of ephemeral znodes from which on further sessions wait for the end of an expired one. Otherwise,
+/// clients' writes would wait for all sessions that are due together.
+const LARGE: usize = 2_000;
+/// That wait for each znode. Deciding and applying its deletion take about half as long.
+const REST: Duration = Duration::from_micros(2);
 
 /// A client that resumes a session at a learner.
 #[derive(Debug, Clone, Copy)]
@@ -381,6 +386,9 @@ impl Node {
     }
 
     fn expire(&mut self, now: Now, tree: &Tree, clients: &impl Clients) {
+        if now.time < self.next_expiry {
+            return;
+        }
         self.reports
             .retain(|link, _| self.peer.serves_learner(*link));
         let unheard = self
@@ -396,6 +404,10 @@ impl Node {
             let close = Request::own(session, OpCode::CloseSession, Vec::new());
             self.decide(now, tree, Asker::Node, &close);
             self.clock.start_closing(session);
+        }
+        if ended >= LARGE {
+            let rest = REST.saturating_mul(u32::try_from(ended).unwrap_or(u32::MAX));
+            self.next_expiry = now.time + rest.min(self.config.tick / 2);
         }
     }
 

@@ -101,3 +101,22 @@ fn a_follower_counts_long_lists_and_no_long_data_before_its_leader_answers() {
     cluster.request(follower, client, OpCode::SetAcl, &set.to_bytes());
     assert!(cluster.long_writes(follower) >= LONG);
 }
+
+#[test]
+fn large_sessions_that_are_due_together_expire_one_after_another() {
+    let mut world = World::new();
+    let timeout = Duration::from_secs(4);
+    for name in ["a", "b"] {
+        let (client, _) = world.connect_for(timeout);
+        for number in 0..3000 {
+            world.create(client, &format!("/{name}{number}"), 1);
+            world.sync();
+        }
+        world.disconnect(client);
+    }
+    world.expire(2 * timeout);
+    world.expire(Duration::from_millis(1));
+    assert_eq!(world.unsynced().len(), 1, "other writes may go in between");
+    world.advance(Duration::from_millis(10));
+    assert!(world.tree.get("/a0").is_none() && world.tree.get("/b0").is_none());
+}
