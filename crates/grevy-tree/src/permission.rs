@@ -218,8 +218,7 @@ fn remove_duplicates(acl: &mut Vec<Acl>) {
         return;
     }
     let mut order: Vec<usize> = (0..acl.len()).collect();
-    // The id comes first, because most entries have the same scheme and permissions.
-    order.sort_unstable_by_key(|&at| (&acl[at].id.id, &acl[at], at));
+    order.sort_by_key(|&at| (&acl[at], at));
     let mut keep = vec![true; acl.len()];
     for pair in order.windows(2) {
         keep[pair[1]] = acl[pair[0]] != acl[pair[1]];

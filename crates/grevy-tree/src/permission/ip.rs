@@ -84,8 +84,7 @@ pub(super) fn parse_address(text: &str) -> Option<IpAddr> {
         };
     }
     let mut octets = [0; 4];
-    // A search for one of several characters is faster in short texts than that for a single one.
-    let mut parts = text.split(['.']);
+    let mut parts = text.split('.');
     for octet in &mut octets {
         *octet = parts.next()?.parse().ok()?;
     }
