@@ -50,6 +50,10 @@ class Disk(NamedTuple):
         """Returns the transactions that the server recovers: each one once, in the order of zxids."""
         return _ordered(self.txns)
 
+    def reaches(self, zxid: int) -> bool:
+        """Returns true if a log or a snapshot has this transaction, or a later one."""
+        return any(one.zxid >= zxid for one in [*self.txns, *self.snapshots])
+
     def neighbours(self):
         """Yields all pairs of neighbouring transactions in current and earlier logs."""
         for log in [*self.former, self.ordered()]:

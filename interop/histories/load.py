@@ -8,7 +8,7 @@ from harness.waiting import wait_until
 from . import checker, clients
 from .checker import Verdict
 from .committed import check_disks, committed
-from .disk import Archive, read_disk
+from .disk import Archive, Disk, read_disk
 from .history import Finding, History
 
 JAVA_MAY = {"P8", "P15"}
@@ -69,10 +69,7 @@ class Load:
         assert not self._failure(), self._failure()
         self.ensemble.await_serving()
         last = self.ensemble.await_same()
-        disks = {
-            sid: read_disk(server.data, server.kind, self._archives[sid])
-            for sid, server in self.ensemble.servers.items()
-        }
+        disks = {sid: self._disk(sid, last) for sid in self.ensemble.ids}
         whole = committed(disks, last)
         verdict = checker.check(self.history, whole.txns)
         verdict.findings += [*whole.wrong, *check_disks(disks, whole.txns)]
@@ -86,6 +83,18 @@ class Load:
             assert verdict.counts[what] >= count, f"too little has happened: {verdict.counts}"
         print(dict(verdict.counts), len(whole.dropped), "never committed")
         return verdict
+
+    def _disk(self, sid: int, last: int) -> Disk:
+        """Reads a server's files, after it has applied the transaction `last`."""
+        server = self.ensemble[sid]
+
+        def read() -> Disk:
+            return read_disk(server.data, server.kind, self._archives[sid])
+
+        if server.kind == "java":
+            # A Java follower applies what a quorum has logged, while its own log may still be behind.
+            wait_until(lambda: read().reaches(last), f"the files of {server} have the transaction {last:#x}")
+        return read()
 
     def _keep_files(self):
         while not self._ended.wait(0.2):
