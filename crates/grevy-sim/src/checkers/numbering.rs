@@ -3,6 +3,7 @@
 //! run, each request gets a unique number, and each transaction gets the number of its most likely
 //! request. The checkers then judge whether the two fit.
 
+use super::local;
 use crate::history::{Frame, History};
 use crate::model::txn::{Change, LoggedTxn};
 use crate::operation::Operation;
@@ -133,8 +134,11 @@ fn requests(history: &History) -> (Requests<'_>, Vec<Vec<bool>>) {
             let operation = &sent.operation;
             let reply = replies.get(&sent.xid).copied();
             let changes = operation.is_write() || matches!(operation, Operation::Reconfig { .. });
-            done.push(!changes || reply.is_some());
-            if let Some(session) = conversation.session().filter(|_| changes) {
+            // A local session's request for an ephemeral znode is refused without a transaction.
+            let session = conversation.session();
+            let is_refused = session.is_some_and(|it| local::is_refused(history, it, operation));
+            done.push(!changes || reply.is_some() || is_refused);
+            if let Some(session) = session.filter(|_| changes) {
                 requests
                     .entry((session, sent.xid))
                     .or_default()
@@ -186,6 +190,7 @@ mod tests {
     use super::*;
     use crate::history::{Conversation, Handshake, Heard, Sent};
     use crate::net::LinkId;
+    use crate::operation::{CreateCall, CreateOp};
     use crate::options::Options;
     use grevy_node::Time;
 
@@ -242,6 +247,7 @@ mod tests {
     /// Returns the index of the connection to which each transaction is matched.
     fn attributed(connections: Vec<Conversation>, txns: &[(i32, &str)]) -> Vec<i32> {
         let mut history = History::new(&Options::alone(1));
+        history.homes.insert(SESSION, 1);
         let mut number = 0;
         for connection in &connections {
             for sent in &connection.sent {
@@ -282,6 +288,21 @@ mod tests {
             .iter()
             .map(|entry| entry.cxid.div_euclid(STRIDE))
             .collect()
+    }
+
+    #[test]
+    fn a_request_that_a_local_session_may_not_make_is_not_missing() {
+        let mut newer = connection(1, &["/a", "/b"], &[]);
+        newer.sent[0].operation = Operation::Create(CreateOp {
+            op: CreateCall::Create,
+            path: "/e".into(),
+            data: None,
+            acl: Vec::new(),
+            flags: 1,
+            ttl: 0,
+        });
+        let older = connection(0, &["/a", "/b"], &[(1, 9)]);
+        assert_eq!(attributed(vec![older, newer], &[(2, "/b")]), [1]);
     }
 
     #[test]
