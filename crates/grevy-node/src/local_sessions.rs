@@ -15,7 +15,7 @@ use crate::request::{Asker, Request};
 use crate::session_clock::SessionClock;
 use crate::sessions::AT_ONCE;
 use crate::time::{Now, Time};
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
 use grevy_proto::dialect::{Part, decode_parts};
@@ -42,8 +42,8 @@ pub(crate) struct LocalSessions {
     opened: u32,
     /// Sessions whose clients have asked for their end, while earlier requests are unanswered.
     pub closing: BTreeSet<SessionId>,
-    /// Sessions whose createSession is on its way.
-    upgrading: BTreeSet<SessionId>,
+    /// Sessions whose createSession is on its way, and since when.
+    upgrading: BTreeMap<SessionId, Time>,
     /// Clients that ask for a session, or resume one, while there is no leader.
     waiting: Vec<Connect>,
     /// Global sessions that ended lately, so that none is taken for another server's local one.
@@ -57,7 +57,7 @@ impl LocalSessions {
             clock: SessionClock::new(tick),
             opened: 0,
             closing: BTreeSet::new(),
-            upgrading: BTreeSet::new(),
+            upgrading: BTreeMap::new(),
             waiting: Vec::new(),
             ended: BTreeSet::new(),
             ended_order: VecDeque::new(),
@@ -254,7 +254,7 @@ impl Node {
         }
         let opening = Request::open_session(session, self.local.clock.timeout(session));
         self.make_global(session, now.time);
-        self.local.upgrading.insert(session);
+        self.local.upgrading.insert(session, now.time);
         match self.decides_writes() {
             true => self.decide(now, tree, Asker::Node, &opening),
             false => self.send_or_hold(tree, Waiting::new(client, opening, Kind::Write)),
@@ -292,7 +292,7 @@ impl Node {
 
     /// Sessions that are about to become global, with their timeouts.
     pub(crate) fn upgrading(&self, tree: &Tree) -> Vec<(SessionId, Duration)> {
-        let sessions = self.local.upgrading.iter();
+        let sessions = self.local.upgrading.keys();
         sessions
             .filter(|session| !tree.sessions().contains(**session))
             .map(|session| (*session, self.clock.timeout(*session)))
@@ -301,12 +301,12 @@ impl Node {
 
     /// Makes sessions local again whose createSession was lost with the last leader.
     pub(crate) fn settle_upgrades(&mut self, tree: &Tree, now: Now) {
-        for session in core::mem::take(&mut self.local.upgrading) {
+        for (session, since) in core::mem::take(&mut self.local.upgrading) {
             if tree.sessions().contains(session) {
                 continue;
             }
             if self.forwarding.opens(session) || self.proposes_opening(session) {
-                self.local.upgrading.insert(session);
+                self.local.upgrading.insert(session, since);
                 continue;
             }
             let timeout = self.clock.timeout(session);
@@ -316,6 +316,13 @@ impl Node {
                 self.local.clock.attach(session, client, timeout, now.time);
             }
         }
+    }
+
+    /// Leaves it to the leader's history whether sessions exist whose upgrade began longer ago than their timeout.
+    /// A snapshot without such a session does not tell whether it was never opened, or has expired (P18).
+    pub(crate) fn forget_old_upgrades(&mut self, now: Time) {
+        let upgrading = &mut self.local.upgrading;
+        upgrading.retain(|session, since| now - *since < self.clock.timeout(*session));
     }
 
     fn proposes_opening(&self, session: SessionId) -> bool {

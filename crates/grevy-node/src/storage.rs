@@ -67,6 +67,7 @@ impl Node {
     pub fn snapshot_installed(&mut self, now: Now, tree: &Tree) {
         if self.failure.is_none() {
             self.applied = tree.last_zxid();
+            self.forget_old_upgrades(now.time);
             self.peer.set_written(written(tree));
             self.peer.snapshot_installed(now.time);
             self.follow_up(now);

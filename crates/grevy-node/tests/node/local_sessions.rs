@@ -320,3 +320,28 @@ fn the_leader_s_own_local_sessions_outlive_its_leading() {
         assert_eq!(cluster.replies(leader, back), [(again, ErrorCode::Ok)]);
     }
 }
+
+#[test]
+fn a_session_that_became_global_and_expired_stays_ended_after_a_snapshot() {
+    let mut cluster = Cluster::new(3, 1, 1);
+    cluster.always_snapshot = true;
+    cluster.configure(|config| {
+        config.local_sessions = true;
+        config.upgrade_local_sessions = true;
+    });
+    cluster.start_all();
+    cluster.all_serve(SECONDS);
+    let (leader, observer) = (cluster.leader().unwrap(), 3);
+    let (client, session) = connect(&mut cluster, observer);
+    create_ephemeral(&mut cluster, observer, client, "/e");
+    cluster.run_until("the upgrade", SECONDS, |c| c.knows_session(leader, session));
+    assert!(!cluster.knows_session(observer, session));
+    cluster.isolate(observer, true);
+    cluster.run_until("its end", SECONDS, |c| !c.knows_session(leader, session));
+    cluster.isolate(observer, false);
+    cluster.all_serve(SECONDS);
+    let again = cluster.resume(observer, session);
+    cluster.run_for(Duration::from_millis(100));
+    let refused = Some(CloseReason::SessionRefused(session));
+    assert_eq!(cluster.closing(observer, again), refused);
+}
