@@ -19,7 +19,7 @@ impl Node {
         now: Now,
         tree: &Tree,
         clients: &impl Clients,
-        waiting: Waiting,
+        mut waiting: Waiting,
     ) {
         if self.is_under_way(&waiting) {
             return self.forwarding.push(waiting);
@@ -40,6 +40,7 @@ impl Node {
         if !self.peer.leads() {
             return self.send_or_hold(tree, waiting);
         }
+        waiting.suit_leader(self.peer.confirms_syncs());
         match waiting.kind {
             Kind::Write => self.decide(now, tree, Asker::Client(client), &waiting.request),
             Kind::Sync { path } => self.sync(client, path),

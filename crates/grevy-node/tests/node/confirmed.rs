@@ -99,6 +99,24 @@ fn a_transaction_confirms_leaders_whose_syncs_prove_nothing() {
     assert_eq!(cluster.logged(leader), logged + 1);
 }
 
+#[test]
+fn a_read_that_waits_for_an_election_becomes_no_transaction() {
+    let (mut cluster, clients) = started(6, false);
+    let leader = cluster.leader().unwrap();
+    let others = [(leader + 1) % 3, (leader + 2) % 3];
+    let logged = cluster.logged(others[0]);
+    cluster.kill(leader);
+    cluster.run_until("an election", SECONDS, |c| {
+        others.iter().all(|at| !c.serves(*at))
+    });
+    let reads = others.map(|at| exists(&mut cluster, at, clients[at], "/zookeeper"));
+    cluster.run_for(Duration::from_secs(1));
+    for (at, read) in others.into_iter().zip(reads) {
+        assert_eq!(cluster.replies(at, clients[at]), [(read, ErrorCode::Ok)]);
+    }
+    assert_eq!(cluster.logged(others[0]), logged);
+}
+
 /// A leader that is cut off cannot know whether another one has changed the znode meanwhile.
 #[test]
 fn a_leader_without_a_quorum_answers_no_reads() {
