@@ -6,7 +6,9 @@
 //! leaves that to the connection's thread.
 
 mod apart;
+mod frames;
 mod memory;
+mod replies;
 mod serve;
 mod tls;
 
@@ -17,17 +19,11 @@ use crate::clients::backlog::{Held, LARGE_OUTPUT};
 use crate::clients::intake::Intake;
 use crate::clients::shared::Shared;
 use crate::load::Asker;
-use crate::stats::Batch;
-use bytes::Buf as _;
-use grevy_node::connection::notebook::Note;
-use grevy_node::connection::{CloseReason, Connect};
-use grevy_node::dialect::SpokenDialect;
-use grevy_node::missed::Ask;
-use grevy_node::{Action, ClientId, Connection, Request, Time, View};
-use grevy_proto::{OpCode, Reader, SessionId};
+use grevy_node::connection::CloseReason;
+use grevy_node::{ClientId, Connection, Time};
+use grevy_proto::SessionId;
 use parking_lot::{Mutex, MutexGuard};
 use socket2::SockRef;
-use std::cell::RefCell;
 use std::fmt;
 use std::io::{self, Read as _};
 use std::net::SocketAddr;
@@ -38,25 +34,9 @@ use std::time::Duration;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
-/// Longest frame before the handshake, in bytes.
-const CONNECT_LIMIT: usize = 16 << 10;
-/// Bytes in a frame's length field.
-const PREFIX: usize = 4;
-/// Bytes of a request's number and operation.
-const HEADER: usize = 8;
 /// Longest time for which frames are handled with the tree locked. A single long frame may take
 /// longer.
 const SLICE: Duration = Duration::from_millis(1);
-/// The clock is read after this many bytes of requests and answers, or after [`MANY`] frames.
-const LONG: usize = 4096;
-const MANY: usize = 16;
-/// The largest buffer for replies that a worker keeps, in bytes.
-const KEPT_REPLIES: usize = 2 << 20;
-
-thread_local! {
-    /// A worker's buffer for encoding replies, so that idle connections hold none. `None` in threads that only send.
-    static REPLIES: RefCell<Option<Vec<u8>>> = const { RefCell::new(None) };
-}
 
 /// A connection and its socket, which all threads share.
 pub struct Client {
@@ -153,7 +133,7 @@ impl Wire {
         if self.sent > output.len() / 2 || output.capacity() > output.len() * 2 {
             let rest = output[self.sent..].to_vec();
             output.clear();
-            give_back(output);
+            replies::give_back(output);
             *output = rest;
             self.sent = 0;
         }
@@ -464,240 +444,6 @@ impl Client {
         self.shared.farewells.tell(reason, line);
     }
 
-    /// Answers reads that had to wait because too much output was unsent.
-    fn answer_waiting(&self, now: Time) {
-        let shared = &*self.shared;
-        let tree = shared.tree.glance();
-        if tree.is_half_applied() {
-            self.pause();
-            return shared.tree.wait_for_whole(self.id);
-        }
-        let mut wire = self.wire();
-        lend(wire.conn.output());
-        let before = *wire.conn.stats();
-        let output_before = wire.conn.output().len();
-        wire.conn.lend_notebook(shared.load.lend());
-        wire.conn.answer_waiting(View {
-            now,
-            tree: &tree,
-            watches: &*shared.watches,
-            config: &shared.node_config,
-        });
-        let notebook = wire.conn.take_notebook();
-        shared.load.take_back(notebook, self.asker(&wire.conn));
-        self.account_long(&mut wire);
-        let output = wire.conn.output().len() - output_before;
-        shared
-            .stats
-            .count(Batch::Applied, &before, wire.conn.stats(), output);
-    }
-
-    /// Lets the connection handle the whole frames at the start of `bytes`. Stops when it accepts
-    /// no more, or when others have waited long enough for the tree. Also stops before a frame that
-    /// takes long, unless this is the thread for such frames (`is_apart`), which handles just one.
-    fn handle_frames<'b>(&self, bytes: &'b [u8], now: Time, is_apart: bool) -> Asked<'b> {
-        let shared = &*self.shared;
-        let mut asked = Asked {
-            handled: 0,
-            requests: Vec::new(),
-            connect: None,
-            look_back: None,
-            next: Next::Ready,
-        };
-        // Locks are taken in this order: node, tree, connection, watches.
-        let (tree, waited) = match shared.tree.try_glance() {
-            Some(tree) if !is_apart => (tree, Duration::ZERO),
-            waited => {
-                drop(waited);
-                let tree = match is_apart {
-                    true => shared.tree.read(),
-                    false => shared.tree.glance(),
-                };
-                (tree, shared.clock.time() - now)
-            }
-        };
-        let _long = is_apart.then(|| shared.tree.keep_long());
-        let mut wire = self.wire();
-        lend(wire.conn.output());
-        wire.conn.lend_notebook(shared.load.lend());
-        let before = *wire.conn.stats();
-        let output_before = wire.conn.output().len();
-        let view = View {
-            now,
-            tree: &tree,
-            watches: &*shared.watches,
-            config: &shared.node_config,
-        };
-        let mut unmeasured = 0;
-        let mut operations = shared.stats.operations();
-        let mut pieces = Pieces::new(now);
-        while takes_frames(shared, &wire.conn) && !wire.is_over {
-            if unmeasured > LONG {
-                unmeasured = 0;
-                let time = shared.clock.time();
-                pieces.end(time);
-                if time - now > SLICE {
-                    break;
-                }
-            }
-            let max_buffer = shared.config.limits.max_buffer as usize;
-            let limit = match wire.conn.session() {
-                Some(_) => max_buffer,
-                None => max_buffer.min(CONNECT_LIMIT),
-            };
-            let frame = match first_frame(&bytes[asked.handled..], limit) {
-                Ok(Some(frame)) => frame,
-                Ok(None) => break,
-                Err(len) => {
-                    // Frames before this one still count.
-                    wire.conn.close(CloseReason::FrameLength { len, limit });
-                    break;
-                }
-            };
-            let op = match wire.conn.session() {
-                Some(_) => frame.get(4..8).and_then(|op| op.try_into().ok()),
-                None => Some(OpCode::CreateSession.wire().to_be_bytes()),
-            };
-            let op = op.map_or(0, i32::from_be_bytes);
-            let known = OpCode::from_wire(op);
-            let is_write = || known.is_some_and(OpCode::is_change);
-            if !is_apart && is_write() && self.joins_line(&mut wire, frame.len()) {
-                break;
-            }
-            let is_read = known.is_some_and(OpCode::shows_znodes);
-            if is_read && self.awaits_room(&wire, || answer_len(op, frame, &wire.conn, view)) {
-                break;
-            }
-            if !is_apart && apart::takes_long(op, frame, &wire.conn, view) {
-                let next = match known {
-                    _ if is_write() || known == Some(OpCode::CloseSession) => Next::LongWrite,
-                    // The thread that applies the write before this read would have to answer it.
-                    _ if wire.conn.wait_for_answers() => Next::Later,
-                    _ => Next::LongRead,
-                };
-                // Large requests that queue take up memory. While that is short, workers handle them.
-                let is_small = frame.len() < apart::LONG;
-                if next == Next::Later || is_small || !shared.backlog.is_short() {
-                    if next == Next::LongWrite {
-                        self.reserve(&mut wire, frame.len());
-                    }
-                    asked.next = next;
-                    break;
-                }
-            }
-            operations.count(op);
-            pieces.last = asked.handled;
-            asked.handled += PREFIX + frame.len();
-            let answered = wire.conn.output().len();
-            match wire.conn.handle_frame(frame, view) {
-                Action::None => {}
-                Action::Submit(request) => asked.requests.push(request),
-                Action::Connect(ask) => asked.connect = Some(ask),
-                Action::LookBack(ask) => asked.look_back = Some(ask),
-                Action::Later => {
-                    asked.handled = pieces.last;
-                    asked.next = Next::Later;
-                    if tree.is_half_applied() {
-                        self.pause();
-                        shared.tree.wait_for_whole(self.id);
-                    }
-                    break;
-                }
-                Action::Close(reason) => wire.conn.close(reason),
-            }
-            wire.count_under_way(&shared.clients.intake);
-            self.leave_line(&mut wire);
-            wire.room = 0;
-            if is_apart || shared.backlog.is_short() && wire.has_large_output() {
-                break;
-            }
-            let answer = wire.conn.output().len().saturating_sub(answered);
-            unmeasured += frame.len() + answer + LONG / MANY;
-            if wire.conn.new_notes().is_some() {
-                let asker = self.asker(&wire.conn);
-                let took = shared.clock.time() - pieces.since;
-                let pace = took.as_micros() as f64 / unmeasured as f64;
-                if let Some(notebook) = wire.conn.new_notes() {
-                    shared.load.read(notebook, asker, pace);
-                }
-            }
-            // A short answer may have taken a search through many znodes.
-            if wire.conn.stats().last_op.is_some_and(searches) {
-                unmeasured += LONG;
-            }
-        }
-        if wire.conn.speaks() == SpokenDialect::Misunderstood {
-            shared.left_flags.tell(self.peer);
-        }
-        let notebook = wire.conn.take_notebook();
-        let asker = self.asker(&wire.conn);
-        shared.load.take_back(notebook, asker);
-        self.account_long(&mut wire);
-        // The answers are sent together, so each request has taken as long as all.
-        let replies = wire.conn.stats().replies - before.replies;
-        if replies > 0 {
-            let end = shared.clock.time();
-            wire.conn.delayed(replies, end - now);
-            if (end - now).as_micros() as u64 >= shared.load.slowest.floor() {
-                pieces.end(end);
-                let frame = first_frame(&bytes[pieces.slowest..], usize::MAX);
-                let zxid = tree.last_zxid();
-                let note = |frame| Note::of_frame(frame, now, end, zxid);
-                let note = frame.ok().flatten().and_then(note);
-                shared.load.slow_read(note, asker, waited);
-            }
-        }
-        let output = wire.conn.output().len().saturating_sub(output_before);
-        let batch = Batch::Received {
-            bytes: asked.handled,
-        };
-        shared
-            .stats
-            .count(batch, &before, wire.conn.stats(), output);
-        asked
-    }
-
-    /// Passes on what the connection asks of the node. If the node is busy, the connection pauses. The
-    /// thread for long requests (`is_apart`) waits instead.
-    fn pass_on(&self, asked: Asked<'_>, now: Time, is_apart: bool) {
-        let shared = &*self.shared;
-        let Asked {
-            requests,
-            connect,
-            look_back,
-            ..
-        } = asked;
-        if let Some(ask) = look_back {
-            // Only the answer lets the connection accept more frames.
-            shared.node.look_back(ask);
-        }
-        if connect.is_none() && requests.is_empty() {
-            return;
-        }
-        let now = shared.clock.now_at(now);
-        if let Some(ask) = connect {
-            shared.metrics.connection_requests.add(1);
-            if ask.session != SessionId::NONE {
-                shared.metrics.client_revalidations.add(1);
-            }
-            match shared.is_parting() {
-                true => self.wire().conn.close(CloseReason::NotServing),
-                false => shared.node.open_session(now, ask),
-            }
-        }
-        if requests.is_empty() {
-            return;
-        }
-        if is_apart {
-            return shared.node.submit_patiently(now, self.id, requests);
-        }
-        // Begins first, because it may end at any moment.
-        self.pause();
-        if shared.node.submit(now, self.id, requests) {
-            self.pauses.fetch_sub(1, Ordering::Relaxed);
-        }
-    }
-
     fn poll_receive(&self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
         loop {
             ready!(self.socket.poll_read_ready(cx))?;
@@ -721,114 +467,4 @@ impl Client {
             }
         }
     }
-}
-
-/// The time that the frames of a batch took, in pieces of one or a few frames.
-struct Pieces {
-    /// The start of the present piece.
-    since: Time,
-    /// Place of the last frame that was handled.
-    last: usize,
-    /// Place of the last frame in the slowest piece, and the time of this piece.
-    slowest: usize,
-    longest: Duration,
-}
-
-impl Pieces {
-    fn new(now: Time) -> Self {
-        Self {
-            since: now,
-            last: 0,
-            slowest: 0,
-            longest: Duration::ZERO,
-        }
-    }
-
-    /// Ends a piece. A frame that takes long ends its piece, so it is the last one there.
-    fn end(&mut self, now: Time) {
-        let took = now - self.since;
-        self.since = now;
-        if took > self.longest {
-            self.longest = took;
-            self.slowest = self.last;
-        }
-    }
-}
-
-/// The outcome of handling frames, with the requests for the node.
-struct Asked<'b> {
-    /// Bytes that were handled, including length fields.
-    handled: usize,
-    requests: Vec<Request<'b>>,
-    /// The handshake.
-    connect: Option<Connect>,
-    /// The question what the client has missed.
-    look_back: Option<Ask>,
-    next: Next,
-}
-
-/// The needs of the first frame that was not handled.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Next {
-    /// Nothing special.
-    Ready,
-    /// A whole tree, or the answers to all requests before it.
-    Later,
-    /// The thread for long requests.
-    LongRead,
-    /// The thread for long requests, once earlier long writes are applied.
-    LongWrite,
-}
-
-/// Whether the connection's next frame may be handled. Sessions wait while there is no leader.
-fn takes_frames(shared: &Shared, conn: &Connection) -> bool {
-    conn.is_receptive(&shared.node_config) && (conn.session().is_none() || shared.is_serving())
-}
-
-/// The first frame without its length field, if all of it is there.
-///
-/// # Errors
-/// The frame's length, if that is negative or above `limit`.
-fn first_frame(bytes: &[u8], limit: usize) -> Result<Option<&[u8]>, i32> {
-    let Some((mut prefix, rest)) = bytes.split_at_checked(PREFIX) else {
-        return Ok(None);
-    };
-    let len = prefix.get_i32();
-    match usize::try_from(len) {
-        Ok(length) if length <= limit => Ok(rest.get(..length)),
-        _ => Err(len),
-    }
-}
-
-/// The expected length of the answer to a request, in bytes.
-fn answer_len<W>(op: i32, frame: &[u8], conn: &Connection, view: View<'_, W>) -> usize {
-    let record = Reader::new(frame.get(HEADER..).unwrap_or_default());
-    OpCode::from_wire(op).map_or(0, |op| conn.expected_len(op, record, view))
-}
-
-/// Whether the operation may look at many znodes and tell of few.
-fn searches(op: OpCode) -> bool {
-    matches!(
-        op,
-        OpCode::GetEphemerals | OpCode::FilteredList | OpCode::ListRecursive | OpCode::MultiRead
-    )
-}
-
-/// Gives a connection the worker's reply buffer to write into.
-fn lend(output: &mut Vec<u8>) {
-    if output.capacity() == 0 {
-        *output = REPLIES.replace(Some(Vec::new())).unwrap_or_default();
-    }
-}
-
-/// Takes the buffer back, so that an idle connection has none.
-fn give_back(output: &mut Vec<u8>) {
-    let buffer = std::mem::take(output);
-    REPLIES.with_borrow_mut(|kept| {
-        if let Some(kept) = kept
-            && (kept.capacity() + 1..=KEPT_REPLIES).contains(&buffer.capacity())
-        {
-            *kept = buffer;
-        }
-    });
 }

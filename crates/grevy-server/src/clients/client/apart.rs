@@ -1,8 +1,9 @@
 //! Requests that take long. The worker hands them over to another thread, and serves its other
 //! connections meanwhile. The connection itself is served again afterwards.
 
+use super::frames::{HEADER, answer_len};
 use super::serve::State;
-use super::{Client, HEADER, Sent, Serve, answer_len};
+use super::{Client, Sent, Serve};
 use crate::clients::word::Word;
 use grevy_node::dialect::SpokenDialect;
 use grevy_node::{Connection, Time, View, effort};
@@ -23,12 +24,15 @@ const LONG_SEARCH: usize = LONG_ANSWER / 4;
 
 /// Whether handling a request takes so long that other clients might notice.
 #[inline]
-pub(super) fn takes_long<W>(op: i32, frame: &[u8], conn: &Connection, view: View<'_, W>) -> bool {
+pub(super) fn takes_long<W>(
+    op: OpCode,
+    frame: &[u8],
+    conn: &Connection,
+    view: View<'_, W>,
+) -> bool {
     let answer = || answer_len(op, frame, conn, view);
-    let Some(op) = OpCode::from_wire(op) else {
-        return false;
-    };
     match op {
+        OpCode::Ping | OpCode::Exists | OpCode::GetData | OpCode::SetData => false,
         OpCode::Multi | OpCode::RemoveRecursive if conn.speaks() == SpokenDialect::Keeper => {
             frame.len() >= LONG || removed_below(op, frame, view.tree) >= MANY_ZNODES
         }
@@ -223,7 +227,7 @@ mod tests {
             config: &config,
         };
         let frame = [&[0; HEADER], record].concat();
-        takes_long(op.wire(), &frame, &conn, view)
+        takes_long(op, &frame, &conn, view)
     }
 
     #[test]

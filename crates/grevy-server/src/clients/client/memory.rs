@@ -86,6 +86,7 @@ impl Client {
     }
 
     /// Leaves the line, or gives back the room reserved for the next write.
+    #[inline]
     pub fn leave_line(&self, wire: &mut Wire) {
         let bytes = std::mem::take(&mut wire.next_write);
         // Clients that were taken out of the line have room.

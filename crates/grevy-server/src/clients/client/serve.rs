@@ -1,6 +1,7 @@
 //! The task of a connection: receives bytes, has frames handled, and sends replies.
 
-use super::{CONNECT_LIMIT, Client, Next, Protocol, Sent, Wire, give_back, takes_frames};
+use super::frames::{CONNECT_LIMIT, Next, takes_frames};
+use super::{Client, Protocol, Sent, Wire, replies};
 use crate::clients::backlog::Held;
 use crate::clients::rush;
 use crate::clients::shared::Shared;
@@ -264,7 +265,7 @@ impl Serve {
                 ready!(self.client.socket.poll_write_ready(cx))?;
                 continue;
             }
-            give_back(wire.conn.output());
+            replies::give_back(wire.conn.output());
             let has_waiting_reads = wire.conn.has_waiting_reads();
             drop(wire);
             if let Some(reason) = reason {

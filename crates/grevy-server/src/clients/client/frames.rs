@@ -1,0 +1,433 @@
+//! Hands a client's frames to its connection, with the tree locked, and passes writes on to the node.
+
+use super::{Client, SLICE, Wire, apart, replies};
+use crate::clients::shared::Shared;
+use crate::stats::Batch;
+use crate::watch_lock::WatchLock;
+use bytes::Buf as _;
+use grevy_node::connection::notebook::Note;
+use grevy_node::connection::{CloseReason, Connect};
+use grevy_node::dialect::SpokenDialect;
+use grevy_node::missed::Ask;
+use grevy_node::{Action, Connection, Request, Time, View};
+use grevy_proto::{OpCode, Reader, SessionId};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// Longest frame before the handshake, in bytes.
+pub(super) const CONNECT_LIMIT: usize = 16 << 10;
+/// Bytes in a frame's length field.
+const PREFIX: usize = 4;
+/// Bytes of a request's number and operation.
+pub(super) const HEADER: usize = 8;
+/// The clock is read after this many bytes of requests and answers, or after [`MANY`] frames.
+const LONG: usize = 4096;
+const MANY: usize = 16;
+
+impl Client {
+    /// Answers reads that had to wait because too much output was unsent.
+    pub(super) fn answer_waiting(&self, now: Time) {
+        let shared = &*self.shared;
+        let tree = shared.tree.glance();
+        if tree.is_half_applied() {
+            self.pause();
+            return shared.tree.wait_for_whole(self.id);
+        }
+        let mut wire = self.wire();
+        replies::lend(wire.conn.output());
+        let before = *wire.conn.stats();
+        let output_before = wire.conn.output().len();
+        wire.conn.lend_notebook(shared.load.lend());
+        wire.conn.answer_waiting(View {
+            now,
+            tree: &tree,
+            watches: &*shared.watches,
+            config: &shared.node_config,
+        });
+        let notebook = wire.conn.take_notebook();
+        shared.load.take_back(notebook, self.asker(&wire.conn));
+        self.account_long(&mut wire);
+        let output = wire.conn.output().len() - output_before;
+        shared
+            .stats
+            .count(Batch::Applied, &before, wire.conn.stats(), output);
+    }
+
+    /// Lets the connection handle the whole frames at the start of `bytes`. Stops when it accepts
+    /// no more, or when others have waited long enough for the tree. Also stops before a frame that
+    /// takes long, unless this is the thread for such frames (`is_apart`), which handles just one.
+    pub(super) fn handle_frames<'b>(
+        &self,
+        bytes: &'b [u8],
+        now: Time,
+        is_apart: bool,
+    ) -> Asked<'b> {
+        let shared = &*self.shared;
+        // Locks are taken in this order: node, tree, connection, watches.
+        let (tree, waited) = match shared.tree.try_glance() {
+            Some(tree) if !is_apart => (tree, Duration::ZERO),
+            waited => {
+                drop(waited);
+                let tree = match is_apart {
+                    true => shared.tree.read(),
+                    false => shared.tree.glance(),
+                };
+                (tree, shared.clock.time() - now)
+            }
+        };
+        let _long = is_apart.then(|| shared.tree.keep_long());
+        let mut wire = self.wire();
+        replies::lend(wire.conn.output());
+        wire.conn.lend_notebook(shared.load.lend());
+        let before = *wire.conn.stats();
+        let output_before = wire.conn.output().len();
+        let mut frames = Frames {
+            client: self,
+            wire: &mut wire,
+            view: View {
+                now,
+                tree: &tree,
+                watches: &*shared.watches,
+                config: &shared.node_config,
+            },
+            bytes,
+            is_apart,
+            asked: Asked::default(),
+            pieces: Pieces::new(now),
+        };
+        frames.handle_all();
+        frames.finish(before.replies, waited);
+        let asked = frames.asked;
+        let output = wire.conn.output().len().saturating_sub(output_before);
+        let batch = Batch::Received {
+            bytes: asked.handled,
+        };
+        shared
+            .stats
+            .count(batch, &before, wire.conn.stats(), output);
+        asked
+    }
+
+    /// Passes on what the connection asks of the node. If the node is busy, the connection pauses. The
+    /// thread for long requests (`is_apart`) waits instead.
+    pub(super) fn pass_on(&self, asked: Asked<'_>, now: Time, is_apart: bool) {
+        let shared = &*self.shared;
+        let Asked {
+            requests,
+            connect,
+            look_back,
+            ..
+        } = asked;
+        if let Some(ask) = look_back {
+            // Only the answer lets the connection accept more frames.
+            shared.node.look_back(ask);
+        }
+        if connect.is_none() && requests.is_empty() {
+            return;
+        }
+        let now = shared.clock.now_at(now);
+        if let Some(ask) = connect {
+            shared.metrics.connection_requests.add(1);
+            if ask.session != SessionId::NONE {
+                shared.metrics.client_revalidations.add(1);
+            }
+            match shared.is_parting() {
+                true => self.wire().conn.close(CloseReason::NotServing),
+                false => shared.node.open_session(now, ask),
+            }
+        }
+        if requests.is_empty() {
+            return;
+        }
+        if is_apart {
+            return shared.node.submit_patiently(now, self.id, requests);
+        }
+        // Begins first, because it may end at any moment.
+        self.pause();
+        if shared.node.submit(now, self.id, requests) {
+            self.pauses.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+}
+
+/// Frames that arrived together, while they are handled.
+struct Frames<'a, 'b> {
+    client: &'a Client,
+    wire: &'a mut Wire,
+    view: View<'a, WatchLock>,
+    bytes: &'b [u8],
+    /// Whether this is the thread for long requests.
+    is_apart: bool,
+    asked: Asked<'b>,
+    pieces: Pieces,
+}
+
+impl<'b> Frames<'_, 'b> {
+    fn handle_all(&mut self) {
+        let shared = &*self.client.shared;
+        let mut operations = shared.stats.operations();
+        // No frame is accepted behind the handshake until the node has opened the session.
+        let has_session = self.wire.conn.session().is_some();
+        let max_buffer = shared.config.limits.max_buffer as usize;
+        let limit = match has_session {
+            true => max_buffer,
+            false => max_buffer.min(CONNECT_LIMIT),
+        };
+        // Work since the clock was read, in bytes.
+        let mut unmeasured = 0;
+        while let Some(frame) = self.next_frame(limit) {
+            let number = match has_session {
+                true => operation(frame),
+                false => OpCode::CreateSession.wire(),
+            };
+            let op = OpCode::from_wire(number);
+            if let Some(next) = op.and_then(|op| self.obstacle(op, frame)) {
+                self.asked.next = next;
+                break;
+            }
+            operations.count(number);
+            let answered = self.wire.conn.output().len();
+            let goes_on = self.handle(frame) && !self.is_apart;
+            if !goes_on || shared.backlog.is_short() && self.wire.has_large_output() {
+                break;
+            }
+            let answer = self.wire.conn.output().len().saturating_sub(answered);
+            unmeasured += frame.len() + answer + LONG / MANY;
+            self.pass_notes(unmeasured);
+            // A short answer may have taken a search through many znodes.
+            if unmeasured > LONG || op.is_some_and(searches) {
+                unmeasured = 0;
+                let time = shared.clock.time();
+                self.pieces.end(time);
+                if time - self.view.now > SLICE {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Returns the next frame, if all of it is there and the connection accepts it.
+    fn next_frame(&mut self, limit: usize) -> Option<&'b [u8]> {
+        let frame = first_frame(&self.bytes[self.asked.handled..], limit).transpose()?;
+        if !takes_frames(&self.client.shared, &self.wire.conn) || self.wire.is_over {
+            return None;
+        }
+        // Frames before one with a wrong length still count.
+        let close = |len| {
+            self.wire
+                .conn
+                .close(CloseReason::FrameLength { len, limit })
+        };
+        frame.map_err(close).ok()
+    }
+
+    /// Returns the needs of a request that cannot be handled here and now. Lets a request that waits
+    /// for memory join its line.
+    fn obstacle(&mut self, op: OpCode, frame: &[u8]) -> Option<Next> {
+        let client = self.client;
+        if op.is_change() {
+            if !self.is_apart && client.joins_line(self.wire, frame.len()) {
+                return Some(Next::Ready);
+            }
+        } else if op.shows_znodes()
+            && client.awaits_room(self.wire, || {
+                answer_len(op, frame, &self.wire.conn, self.view)
+            })
+        {
+            return Some(Next::Ready);
+        }
+        if self.is_apart || !apart::takes_long(op, frame, &self.wire.conn, self.view) {
+            return None;
+        }
+        let is_write = op.is_change() || op == OpCode::CloseSession;
+        // The thread that applies the write before this read would have to answer it.
+        if !is_write && self.wire.conn.wait_for_answers() {
+            return Some(Next::Later);
+        }
+        // Large requests that queue take up memory. While that is short, workers handle them.
+        if frame.len() >= apart::LONG && client.shared.backlog.is_short() {
+            return None;
+        }
+        if !is_write {
+            return Some(Next::LongRead);
+        }
+        client.reserve(self.wire, frame.len());
+        Some(Next::LongWrite)
+    }
+
+    /// Hands a frame to the connection. Returns `false` if the frame must come again later.
+    fn handle(&mut self, frame: &'b [u8]) -> bool {
+        let (client, asked) = (self.client, &mut self.asked);
+        self.pieces.last = asked.handled;
+        match self.wire.conn.handle_frame(frame, self.view) {
+            Action::None => {}
+            Action::Submit(request) => {
+                asked.requests.push(request);
+                self.wire.count_under_way(&client.shared.clients.intake);
+            }
+            Action::Connect(ask) => asked.connect = Some(ask),
+            Action::LookBack(ask) => asked.look_back = Some(ask),
+            Action::Later => {
+                asked.next = Next::Later;
+                if self.view.tree.is_half_applied() {
+                    client.pause();
+                    client.shared.tree.wait_for_whole(client.id);
+                }
+                return false;
+            }
+            Action::Close(reason) => self.wire.conn.close(reason),
+        }
+        asked.handled += PREFIX + frame.len();
+        client.leave_line(self.wire);
+        self.wire.room = 0;
+        true
+    }
+
+    /// Passes new notes on to the statistics. The present piece has taken so many bytes of `work`.
+    fn pass_notes(&mut self, work: usize) {
+        if self.wire.conn.new_notes().is_none() {
+            return;
+        }
+        let shared = &*self.client.shared;
+        let asker = self.client.asker(&self.wire.conn);
+        let took = shared.clock.time() - self.pieces.since;
+        let pace = took.as_micros() as f64 / work as f64;
+        if let Some(notebook) = self.wire.conn.new_notes() {
+            shared.load.read(notebook, asker, pace);
+        }
+    }
+
+    /// Counts memory and time. The connection had made `replies_before`, and has `waited` for the tree.
+    fn finish(&mut self, replies_before: u64, waited: Duration) {
+        let (client, wire) = (self.client, &mut *self.wire);
+        let (shared, now) = (&*client.shared, self.view.now);
+        if wire.conn.speaks() == SpokenDialect::Misunderstood {
+            shared.left_flags.tell(client.peer);
+        }
+        let notebook = wire.conn.take_notebook();
+        let asker = client.asker(&wire.conn);
+        shared.load.take_back(notebook, asker);
+        wire.count_under_way(&shared.clients.intake);
+        client.account_long(wire);
+        let replies = wire.conn.stats().replies - replies_before;
+        if replies == 0 {
+            return;
+        }
+        // The answers are sent together, so each request has taken as long as all.
+        let end = shared.clock.time();
+        wire.conn.delayed(replies, end - now);
+        if (end - now).as_micros() as u64 >= shared.load.slowest.floor() {
+            self.pieces.end(end);
+            let frame = first_frame(&self.bytes[self.pieces.slowest..], usize::MAX);
+            let zxid = self.view.tree.last_zxid();
+            let note = |frame| Note::of_frame(frame, now, end, zxid);
+            let note = frame.ok().flatten().and_then(note);
+            shared.load.slow_read(note, asker, waited);
+        }
+    }
+}
+
+/// The time that the frames of a batch took, in pieces of one or a few frames.
+struct Pieces {
+    /// The start of the present piece.
+    since: Time,
+    /// Place of the last frame that was handled.
+    last: usize,
+    /// Place of the last frame in the slowest piece, and the time of this piece.
+    slowest: usize,
+    longest: Duration,
+}
+
+impl Pieces {
+    fn new(now: Time) -> Self {
+        Self {
+            since: now,
+            last: 0,
+            slowest: 0,
+            longest: Duration::ZERO,
+        }
+    }
+
+    /// Ends a piece. A frame that takes long ends its piece, so it is the last one there.
+    fn end(&mut self, now: Time) {
+        let took = now - self.since;
+        self.since = now;
+        if took > self.longest {
+            self.longest = took;
+            self.slowest = self.last;
+        }
+    }
+}
+
+/// The outcome of handling frames, with the requests for the node.
+#[derive(Default)]
+pub(super) struct Asked<'b> {
+    /// Bytes that were handled, including length fields.
+    pub(super) handled: usize,
+    pub(super) requests: Vec<Request<'b>>,
+    /// The handshake.
+    connect: Option<Connect>,
+    /// The question what the client has missed.
+    look_back: Option<Ask>,
+    pub(super) next: Next,
+}
+
+/// The needs of the first frame that was not handled.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Next {
+    /// Nothing special.
+    #[default]
+    Ready,
+    /// A whole tree, or the answers to all requests before it.
+    Later,
+    /// The thread for long requests.
+    LongRead,
+    /// The thread for long requests, once earlier long writes are applied.
+    LongWrite,
+}
+
+/// Whether the connection's next frame may be handled. Sessions wait while there is no leader.
+#[inline]
+pub(super) fn takes_frames(shared: &Shared, conn: &Connection) -> bool {
+    conn.is_receptive(&shared.node_config) && (conn.session().is_none() || shared.is_serving())
+}
+
+/// The first frame without its length field, if all of it is there.
+///
+/// # Errors
+/// The frame's length, if that is negative or above `limit`.
+fn first_frame(bytes: &[u8], limit: usize) -> Result<Option<&[u8]>, i32> {
+    let Some((mut prefix, rest)) = bytes.split_at_checked(PREFIX) else {
+        return Ok(None);
+    };
+    let len = prefix.get_i32();
+    match usize::try_from(len) {
+        Ok(length) if length <= limit => Ok(rest.get(..length)),
+        _ => Err(len),
+    }
+}
+
+/// The wire value of a request's operation; 0 if the frame is too short to have one.
+fn operation(frame: &[u8]) -> i32 {
+    let number = frame.get(4..HEADER).and_then(|op| op.try_into().ok());
+    number.map_or(0, i32::from_be_bytes)
+}
+
+/// The expected length of the answer to a request, in bytes.
+pub(super) fn answer_len<W>(
+    op: OpCode,
+    frame: &[u8],
+    conn: &Connection,
+    view: View<'_, W>,
+) -> usize {
+    let record = Reader::new(frame.get(HEADER..).unwrap_or_default());
+    conn.expected_len(op, record, view)
+}
+
+/// Whether the operation may look at many znodes and tell of few.
+fn searches(op: OpCode) -> bool {
+    matches!(
+        op,
+        OpCode::GetEphemerals | OpCode::FilteredList | OpCode::ListRecursive | OpCode::MultiRead
+    )
+}
