@@ -307,6 +307,7 @@ impl Connection {
 
     /// Whether the next frame may be handed in: not while the session is being opened, nor while
     /// too many requests wait, nor while too much output is waiting or expected.
+    #[inline]
     pub fn is_receptive(&self, config: &NodeConfig) -> bool {
         match self.state {
             State::New => true,
@@ -425,6 +426,33 @@ impl Connection {
             Err(error) => return Action::Close(CloseReason::BadHeader(error)),
         };
         let op = self.known(header.op);
+        if let Some(op @ (OpCode::GetData | OpCode::Exists | OpCode::Ping)) = op
+            && self.answers_at_once(view)
+        {
+            self.answer_read(op, header.xid, reader, view.now, view);
+            return Action::None;
+        }
+        self.handle_in_turn(session, header, op, frame, reader, view)
+    }
+
+    /// Whether nothing stands between a read and its answer. The most frequent reads then skip all further checks.
+    fn answers_at_once<W>(&self, view: View<'_, W>) -> bool {
+        self.unanswered.is_empty()
+            && !self.confirms
+            && !view.tree.is_half_applied()
+            && self.is_authenticated(&view.config.auth)
+    }
+
+    /// Handles any request, behind those that came before it.
+    fn handle_in_turn<'f, W: Watches>(
+        &mut self,
+        session: SessionId,
+        header: RequestHeader,
+        op: Option<OpCode>,
+        frame: &'f [u8],
+        reader: Reader<'f>,
+        view: View<'_, W>,
+    ) -> Action<'f> {
         if op == Some(OpCode::Auth) {
             return self.handle_auth(header.xid, reader, &view.config.auth);
         }
@@ -535,12 +563,14 @@ impl Connection {
     }
 
     /// The operation with this number, if there is one for this client.
+    #[inline]
     fn known(&self, op: i32) -> Option<OpCode> {
-        OpCode::from_wire(op).filter(|op| match op {
+        match OpCode::from_wire(op)? {
             // Only servers send it.
-            OpCode::DialectMulti => false,
-            op => self.speaks == SpokenDialect::Keeper || !op.is_dialect(),
-        })
+            OpCode::DialectMulti => None,
+            op if op.is_dialect() && self.speaks != SpokenDialect::Keeper => None,
+            op => Some(op),
+        }
     }
 
     fn is_read(&self, op: OpCode) -> bool {
@@ -584,16 +614,27 @@ impl Connection {
         received: Time,
         view: View<'_, W>,
     ) {
-        let zxid = view.tree.last_zxid();
         let Some(op) = self.known(header.op).filter(|op| self.is_read(*op)) else {
             // The Java server answers unknown operations with the zxid -1.
             self.reply(header.xid, Zxid(-1), ErrorCode::Unimplemented);
             self.close(CloseReason::UnknownOperation(header.op));
             return;
         };
+        self.answer_read(op, header.xid, reader, received, view);
+    }
+
+    fn answer_read<W: Watches>(
+        &mut self,
+        op: OpCode,
+        xid: Xid,
+        reader: Reader<'_>,
+        received: Time,
+        view: View<'_, W>,
+    ) {
+        let zxid = view.tree.last_zxid();
         let xid = match op {
             OpCode::Ping => Xid::PING,
-            _ => header.xid,
+            _ => xid,
         };
         let (record, before) = (reader.rest(), self.output.len());
         let mut caller = reads::Caller {

@@ -124,15 +124,18 @@ pub fn answer<W: Watches>(
     let start = caller.output.len();
     0i32.encode(caller.output);
     ReplyHeader::ok(xid, view.tree.last_zxid()).encode(caller.output);
+    let record_start = caller.output.len();
     let result = match result {
+        Ok(()) if op == OpCode::Ping => Ok(()),
         Ok(()) => record(caller, op, &mut reader, view),
         Err(error) => Err(error.into()),
     };
     let code = match result {
         Ok(()) => ErrorCode::Ok,
         Err(Failure(code)) => {
-            caller.output.truncate(start + 4);
-            ReplyHeader::error(xid, view.tree.last_zxid(), code).encode(caller.output);
+            // The header ends with the code.
+            caller.output.truncate(record_start - size_of::<i32>());
+            code.wire().encode(caller.output);
             code
         }
     };
@@ -325,7 +328,7 @@ fn record<W: Watches>(
                 auth::user_name(id).encode(caller.output);
             }
         }
-        // Pings and set watches have no record.
+        // Set watches have no record.
         _ => {}
     }
     Ok(())
@@ -340,6 +343,7 @@ fn get_data<'t>(znode: &Znode<'t>) -> GetDataResponse<'t> {
 }
 
 /// Returns the znode at `path`, if it exists and the caller may read it.
+#[inline]
 fn readable<'t, W>(
     caller: &Caller<'_>,
     path: &str,

@@ -115,6 +115,7 @@ ops! {
 
 impl OpCode {
     /// The wire value.
+    #[inline]
     pub fn wire(self) -> i32 {
         self as i32
     }
@@ -122,7 +123,7 @@ impl OpCode {
     /// Whether only [ClickHouse Keeper](crate::dialect) and its clients know the operation.
     #[inline]
     pub fn is_dialect(self) -> bool {
-        (Self::FilteredList..=Self::ListRecursive).contains(&self)
+        (Self::FilteredList.wire()..=Self::ListRecursive.wire()).contains(&self.wire())
     }
 
     /// Whether the operation changes znodes or their access control lists. If its answer is lost, the

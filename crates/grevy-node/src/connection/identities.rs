@@ -61,6 +61,7 @@ impl Connection {
         Ok(())
     }
 
+    #[inline]
     pub(super) fn is_authenticated(&self, config: &AuthConfig) -> bool {
         config.required_schemes.is_empty()
             || self
