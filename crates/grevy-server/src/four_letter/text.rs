@@ -334,9 +334,12 @@ pub(super) fn mntr(parts: &Parts) -> String {
     if parts.config.administration.metrics == Metrics::Null {
         return lines.0;
     }
-    for (name, number) in metrics::all_numbers(parts) {
-        lines.line(format_args!("zk_{name}\t{number}"));
-    }
+    metrics::all_numbers(parts, |name, number| {
+        lines.0.push_str("zk_");
+        name.append_to(&mut lines.0);
+        lines.0.push('\t');
+        lines.line(number);
+    });
     lines.0
 }
 

@@ -36,9 +36,10 @@ impl Histogram {
         }
     }
 
-    /// Returns the present counts.
-    pub fn read(&self) -> Buckets {
-        let last = self.0.iter().rposition(|bucket| bucket.load(Relaxed) > 0);
+    /// Returns the present counts. No value was above `greatest`.
+    pub fn read(&self, greatest: u64) -> Buckets {
+        let mut possible = self.0[..=index(greatest)].iter();
+        let last = possible.rposition(|bucket| bucket.load(Relaxed) > 0);
         let used = &self.0[..last.map_or(0, |last| last + 1)];
         Buckets(used.iter().map(|bucket| bucket.load(Relaxed)).collect())
     }
@@ -154,11 +155,11 @@ mod tests {
     #[test]
     fn quantiles() {
         let histogram = Histogram::default();
-        assert_eq!(histogram.read().quantile(0.5), None);
+        assert_eq!(histogram.read(u64::MAX).quantile(0.5), None);
         histogram.add(1, 90);
         histogram.add(5, 9);
         histogram.add(1000, 1);
-        let buckets = histogram.read();
+        let buckets = histogram.read(u64::MAX);
         for (quantile, expected) in [(0.0, 1), (0.5, 1), (0.9, 1), (0.95, 5), (0.99, 5)] {
             assert_eq!(buckets.quantile(quantile), Some(expected), "{quantile}");
         }
@@ -171,20 +172,20 @@ mod tests {
         twice.merge(&buckets);
         assert_eq!(twice.quantile(0.95), Some(5));
         histogram.reset();
-        assert_eq!(histogram.read(), Buckets::default());
+        assert_eq!(histogram.read(u64::MAX), Buckets::default());
     }
 
     #[test]
     fn later_values_are_told_apart_from_earlier_ones() {
         let histogram = Histogram::default();
         histogram.add(100, 1000);
-        let before = histogram.read();
-        assert_eq!(histogram.read().since(&before), Buckets::default());
+        let before = histogram.read(u64::MAX);
+        assert_eq!(histogram.read(u64::MAX).since(&before), Buckets::default());
         histogram.add(5000, 2);
-        let recent = histogram.read().since(&before);
+        let recent = histogram.read(u64::MAX).since(&before);
         assert_eq!(recent.total(), 2);
         assert!(recent.quantile(0.5).is_some_and(|v| v.abs_diff(5000) < 700));
-        let all = histogram.read();
+        let all = histogram.read(u64::MAX);
         let below = [6, 7, 12, 13, 30].map(|power| all.below_power(power));
         assert_eq!(below, [0, 1000, 1000, 1002, 1002]);
     }

@@ -136,16 +136,16 @@ impl Values {
     }
 
     fn read(&self, scale: u64) -> Distribution {
-        let count = self.count.load(Relaxed);
+        let (count, max) = (self.count.load(Relaxed), self.max.load(Relaxed));
         Distribution {
             scale,
             count,
             sum: self.sum.load(Relaxed),
             min: self.min.load(Relaxed),
-            max: self.max.load(Relaxed),
+            max,
             buckets: match count {
                 0 => Buckets::default(),
-                _ => self.histogram.read(),
+                _ => self.histogram.read(max),
             },
             recent: None,
             percentiles: self.percentiles,

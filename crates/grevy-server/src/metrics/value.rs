@@ -49,65 +49,125 @@ impl std::fmt::Display for Number {
     /// Writes like Java: a fraction always has a decimal point.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Integer(number) => write!(f, "{number}"),
+            // Most numbers are 0, and formatting is most of the work for `mntr`.
+            Self::Integer(0) => f.write_str("0"),
+            Self::Integer(number) => number.fmt(f),
             Self::Float(number) => write!(f, "{number:?}"),
         }
     }
 }
 
-/// Returns the numbers of a metric, with the names of ZooKeeper's `DefaultMetricsProvider`.
-pub fn numbers(info: &Info, value: &Value) -> Vec<(String, Number)> {
-    let name = info.name;
-    match value {
-        Value::Integer(value) => vec![(name.to_owned(), Number::Integer(*value))],
-        Value::Float(value) => vec![(name.to_owned(), Number::Float(*value))],
-        Value::Set(set) => set
-            .iter()
-            .map(|(key, value)| (format!("{key}_{name}"), Number::Integer(*value)))
-            .collect(),
-        Value::Distribution(values) => summary(name, values),
-        Value::Distributions(set) => set
-            .iter()
-            .flat_map(|(key, values)| summary(&format!("{key}_{name}"), values))
-            .collect(),
+/// The name of one number, in pieces. There are thousands, and most are only copied into an answer.
+#[derive(Debug, Clone, Copy)]
+pub struct NumberName<'a> {
+    /// The figure of a summary, such as `avg_`.
+    prefix: &'static str,
+    /// The server or the topmost znode.
+    key: Option<&'a str>,
+    metric: &'static str,
+    suffix: &'static str,
+}
+
+impl NumberName<'_> {
+    fn of(info: &Info) -> Self {
+        Self {
+            prefix: "",
+            key: None,
+            metric: info.name,
+            suffix: "",
+        }
+    }
+
+    /// Appends the name to a text.
+    pub fn append_to(self, text: &mut String) {
+        text.push_str(self.prefix);
+        if let Some(key) = self.key {
+            text.push_str(key);
+            text.push('_');
+        }
+        text.push_str(self.metric);
+        text.push_str(self.suffix);
     }
 }
 
-/// Returns the numbers of summaries with the names that ZooKeeper's `PrometheusMetricsProvider` has
-/// in `mntr`. Its names with a quantile are left out, because Telegraf does not accept them.
-pub fn prometheus_numbers(info: &Info, value: &Value) -> Vec<(String, Number)> {
-    let Value::Distribution(values) = value else {
-        return Vec::new();
+impl From<NumberName<'_>> for String {
+    fn from(name: NumberName<'_>) -> Self {
+        let mut text = Self::new();
+        name.append_to(&mut text);
+        text
+    }
+}
+
+/// Calls `each` with the numbers of a metric, under the names of ZooKeeper's `DefaultMetricsProvider`.
+pub fn numbers(info: &Info, value: &Value, each: &mut impl FnMut(NumberName<'_>, Number)) {
+    let name = NumberName::of(info);
+    let keyed = |key| NumberName {
+        key: Some(key),
+        ..name
     };
-    let count = i64::try_from(values.count()).unwrap_or(i64::MAX);
-    vec![
-        (format!("{}_count", info.name), Number::Integer(count)),
-        (
-            format!("{}_sum", info.name),
-            Number::Float(values.exact_sum()),
-        ),
-    ]
+    match value {
+        Value::Integer(value) => each(name, Number::Integer(*value)),
+        Value::Float(value) => each(name, Number::Float(*value)),
+        Value::Set(set) => {
+            for (key, value) in set {
+                each(keyed(key), Number::Integer(*value));
+            }
+        }
+        Value::Distribution(values) => summary(name, values, each),
+        Value::Distributions(set) => {
+            for (key, values) in set {
+                summary(keyed(key), values, each);
+            }
+        }
+    }
 }
 
-fn summary(name: &str, values: &Distribution) -> Vec<(String, Number)> {
-    let integer = |value: u64| Number::Integer(i64::try_from(value).unwrap_or(i64::MAX));
-    let named = |prefix: &str| [prefix, "_", name].concat();
-    let mut numbers = vec![
-        (named("avg"), Number::Float(values.avg())),
-        (named("min"), integer(values.min())),
-        (named("max"), integer(values.max())),
-        (named("cnt"), integer(values.count())),
-        (named("sum"), integer(values.sum())),
-    ];
-    if values.has_percentiles() {
-        let quantiles = [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)];
-        numbers.extend(quantiles.map(|(prefix, quantile)| {
-            // Round down, so that a percentile never exceeds the greatest value.
-            let value = values.quantile(quantile).unwrap_or(0.0);
-            (named(prefix), Number::Integer(value as i64))
-        }));
+/// Calls `each` with the numbers of a summary, under the names that ZooKeeper's `PrometheusMetricsProvider`
+/// has in `mntr`. Its names with a quantile are left out, because Telegraf does not accept them.
+pub fn prometheus_numbers(
+    info: &Info,
+    value: &Value,
+    each: &mut impl FnMut(NumberName<'_>, Number),
+) {
+    let Value::Distribution(values) = value else {
+        return;
+    };
+    let named = |suffix| NumberName {
+        suffix,
+        ..NumberName::of(info)
+    };
+    each(named("_count"), integer(values.count()));
+    each(named("_sum"), Number::Float(values.exact_sum()));
+}
+
+fn summary(
+    name: NumberName<'_>,
+    values: &Distribution,
+    each: &mut impl FnMut(NumberName<'_>, Number),
+) {
+    let named = |prefix| NumberName { prefix, ..name };
+    each(named("avg_"), Number::Float(values.avg()));
+    each(named("min_"), integer(values.min()));
+    each(named("max_"), integer(values.max()));
+    each(named("cnt_"), integer(values.count()));
+    each(named("sum_"), integer(values.sum()));
+    if !values.has_percentiles() {
+        return;
     }
-    numbers
+    for (prefix, quantile) in [
+        ("p50_", 0.5),
+        ("p95_", 0.95),
+        ("p99_", 0.99),
+        ("p999_", 0.999),
+    ] {
+        // Round down, so that a percentile never exceeds the greatest value.
+        let value = values.quantile(quantile).unwrap_or(0.0);
+        each(named(prefix), Number::Integer(value as i64));
+    }
+}
+
+fn integer(value: u64) -> Number {
+    Number::Integer(i64::try_from(value).unwrap_or(i64::MAX))
 }
 
 #[cfg(test)]
@@ -122,10 +182,11 @@ mod tests {
             about: "",
         };
         let written = |kind, value: &Value| -> Vec<String> {
-            numbers(&info(kind), value)
-                .iter()
-                .map(|(name, number)| format!("{name} {number}"))
-                .collect()
+            let mut lines = Vec::new();
+            numbers(&info(kind), value, &mut |name, number| {
+                lines.push(format!("{} {number}", String::from(name)));
+            });
+            lines
         };
         let set = Value::Set(vec![("a".to_owned(), 3)]);
         let by_server = Value::Distributions(vec![("2".to_owned(), Distribution::empty(false))]);

@@ -5,8 +5,8 @@ mod gauges;
 use crate::config::Metrics;
 use crate::inspect::ensemble;
 use crate::metrics::{
-    COUNTED, Distribution, INTERVAL, Info, Kind, Number, OPERATIONS, UNCOUNTED, Value, numbers,
-    prometheus_numbers,
+    COUNTED, Distribution, INTERVAL, Info, Kind, Number, NumberName, OPERATIONS, UNCOUNTED, Value,
+    numbers, prometheus_numbers,
 };
 use crate::parts::Parts;
 use crate::stats;
@@ -45,18 +45,16 @@ pub fn read(parts: &Parts) -> Vec<(&'static Info, Value)> {
     readings
 }
 
-/// Returns all numbers with the names of `mntr`, without `zk_`. ZooKeeper's provider for Prometheus has
-/// other names for summaries; with that provider, both are there.
-pub fn all_numbers(parts: &Parts) -> Vec<(String, Number)> {
+/// Calls `each` with all numbers, under the names of `mntr` without `zk_`. ZooKeeper's provider for Prometheus
+/// has other names for summaries; with that provider, both are there.
+pub fn all_numbers(parts: &Parts, mut each: impl FnMut(NumberName<'_>, Number)) {
     let is_prometheus = matches!(parts.config.administration.metrics, Metrics::Prometheus(_));
-    let mut all = Vec::new();
     for (info, value) in read(parts) {
-        all.extend(numbers(info, &value));
+        numbers(info, &value, &mut each);
         if is_prometheus {
-            all.extend(prometheus_numbers(info, &value));
+            prometheus_numbers(info, &value, &mut each);
         }
     }
-    all
 }
 
 /// Returns the median of each summary without a key; `None` if it has no values. Zabbix reads them from
