@@ -108,17 +108,38 @@ pub struct Wire {
 }
 
 impl Wire {
+    fn new(conn: Connection, now: Time) -> Self {
+        Self {
+            conn,
+            tls: None,
+            sent: 0,
+            held: Held::default(),
+            under_way: 0,
+            next_write: 0,
+            room: 0,
+            parked: false,
+            is_incomplete: false,
+            parting: None,
+            is_never_idle: false,
+            unreceived: (now, 0),
+            returned: None,
+            is_away: false,
+            is_over: false,
+        }
+    }
+
     /// Whether there is something to send.
     pub fn has_output(&mut self) -> bool {
         self.conn.output().len() > self.sent
             || self.tls.as_ref().is_some_and(|tls| tls.has_output())
     }
 
-    /// Counts the bytes of its requests under way. A closing connection has forgotten them.
+    /// Counts the bytes of its requests under way. A closing connection has forgotten them, and nobody
+    /// would subtract those of an ended one.
     pub fn count_under_way(&mut self, intake: &Intake) {
-        match self.conn.closing() {
-            Some(_) => intake.end(&mut self.under_way),
-            None => intake.count(&mut self.under_way, self.conn.bytes_under_way()),
+        match self.is_over || self.conn.closing().is_some() {
+            true => intake.end(&mut self.under_way),
+            false => intake.count(&mut self.under_way, self.conn.bytes_under_way()),
         }
     }
 
@@ -466,5 +487,51 @@ impl Client {
                 (None, _) => {}
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use grevy_node::{NodeConfig, View};
+    use grevy_proto::{Encode as _, OpCode};
+    use grevy_tree::{Tree, TreeConfig, WatchTable};
+    use std::cell::RefCell;
+    use std::net::Ipv4Addr;
+
+    /// Returns a connection with an unanswered write of 500 KB.
+    fn with_long_write() -> Connection {
+        let tree = Tree::new(TreeConfig {
+            hash_seed: 1,
+            extended_types: false,
+            emulate_353_ttl: false,
+            digest: false,
+        });
+        let view = View {
+            now: Time(0),
+            tree: &tree,
+            watches: &RefCell::new(WatchTable::new(1)),
+            config: &NodeConfig::default(),
+        };
+        let mut conn = Connection::new(ClientId(1), Ipv4Addr::LOCALHOST.into(), Time(0));
+        // Zeros ask for a new session.
+        conn.handle_frame(&[0; 28], view);
+        assert!(conn.session_opened(SessionId(1), Time(0)));
+        let header = [1, OpCode::SetData.wire()].map(|number| number.to_bytes());
+        conn.handle_frame(&[header.concat(), vec![0; 500_000]].concat(), view);
+        conn
+    }
+
+    #[test]
+    fn writes_of_an_ended_connection_are_not_counted_again() {
+        let intake = Intake::default();
+        let mut wire = Wire::new(with_long_write(), Time(0));
+        wire.count_under_way(&intake);
+        assert!(wire.under_way >= 500_000);
+        wire.is_over = true;
+        intake.end(&mut wire.under_way);
+        // The thread for long requests may still have a frame of this client.
+        wire.count_under_way(&intake);
+        assert_eq!(wire.under_way, 0);
     }
 }

@@ -283,7 +283,7 @@ impl<'b> Frames<'_, 'b> {
         true
     }
 
-    /// Passes new notes on to the statistics. The present piece has taken so many bytes of `work`.
+    /// Passes new notes on to the statistics. `work` is the size of the present piece, in bytes.
     fn pass_notes(&mut self, work: usize) {
         if self.wire.conn.new_notes().is_none() {
             return;
@@ -297,7 +297,8 @@ impl<'b> Frames<'_, 'b> {
         }
     }
 
-    /// Counts memory and time. The connection had made `replies_before`, and has `waited` for the tree.
+    /// Counts memory and time. `replies_before`: the connection's count of replies before these frames.
+    /// `waited`: the time that this thread has waited for the tree.
     fn finish(&mut self, replies_before: u64, waited: Duration) {
         let (client, wire) = (self.client, &mut *self.wire);
         let (shared, now) = (&*client.shared, self.view.now);
@@ -367,7 +368,7 @@ pub(super) struct Asked<'b> {
     pub(super) requests: Vec<Request<'b>>,
     /// The handshake.
     connect: Option<Connect>,
-    /// The question what the client has missed.
+    /// A request for the events that the client has missed.
     look_back: Option<Ask>,
     pub(super) next: Next,
 }

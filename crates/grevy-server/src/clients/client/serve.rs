@@ -2,7 +2,6 @@
 
 use super::frames::{CONNECT_LIMIT, Next, takes_frames};
 use super::{Client, Protocol, Sent, Wire, replies};
-use crate::clients::backlog::Held;
 use crate::clients::rush;
 use crate::clients::shared::Shared;
 use crate::clients::word::{Parsed, Word};
@@ -98,23 +97,7 @@ impl Serve {
             id,
             peer,
             established_ms: now.wall_ms,
-            wire: Mutex::new(Wire {
-                conn,
-                tls: None,
-                sent: 0,
-                held: Held::default(),
-                under_way: 0,
-                next_write: 0,
-                room: 0,
-                parked: false,
-                is_incomplete: false,
-                parting: None,
-                is_never_idle: false,
-                unreceived: (now.time, 0),
-                returned: None,
-                is_away: false,
-                is_over: false,
-            }),
+            wire: Mutex::new(Wire::new(conn, now.time)),
             socket: stream,
             waker: atomic_waker::AtomicWaker::new(),
             aborted: AtomicBool::new(false),
