@@ -133,6 +133,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn reading_up_to_the_greatest_value_misses_nothing() {
+        for greatest in [0, 7, 8, 1000, 1 << 39, u64::MAX] {
+            let histogram = Histogram::default();
+            histogram.add(greatest / 2, 1);
+            histogram.add(greatest, 1);
+            assert_eq!(histogram.read(greatest).total(), 2, "{greatest}");
+        }
+    }
+
+    #[test]
     fn buckets_have_no_gaps() {
         let mut last = 0;
         for value in 0..100_000 {
