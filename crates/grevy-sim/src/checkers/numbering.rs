@@ -4,9 +4,10 @@
 //! request. The checkers then judge whether the two fit.
 
 use super::local;
-use crate::history::{Frame, History};
+use crate::history::{Frame, Heard, History};
 use crate::model::txn::{Change, LoggedTxn};
 use crate::operation::Operation;
+use grevy_proto::Zxid;
 use std::collections::BTreeMap;
 
 /// Distance between the numbers of two connections: request 5 of the fourth one becomes 30005.
@@ -18,8 +19,8 @@ struct Asked<'a> {
     operation: &'a Operation,
     /// Index of the connection, and index of the request on it.
     place: (usize, usize),
-    /// When the request reached a server, if it did.
-    heard: Option<u64>,
+    /// When and where the request reached a server, if it did.
+    heard: Option<Heard>,
     /// The zxid in the reply, if one came.
     reply: Option<i64>,
     is_taken: bool,
@@ -34,6 +35,8 @@ struct Likelihood {
     fits: bool,
     /// The request reached a server before the transaction was proposed.
     is_heard: bool,
+    /// The request may have reached the proposing leader.
+    is_delivered: bool,
     /// The request got no reply.
     is_open: bool,
     /// All earlier requests of the connection are matched or answered.
@@ -89,13 +92,15 @@ fn attribute(history: &History, entries: &mut [LoggedTxn]) {
     for entry in entries.iter_mut().filter(|entry| entry.cxid != 0) {
         let proposed = history.ledger.reached.get(&entry.zxid);
         let proposed = proposed.copied().unwrap_or(u64::MAX);
+        let origin = only_origin(history, entry);
         let candidates = requests.get_mut(&(entry.session, entry.cxid));
         let free = candidates.into_iter().flatten().filter(|a| !a.is_taken);
         // If several are equally likely, take the newest connection: the session is probably there.
         let chosen = free.max_by_key(|asked| Likelihood {
             is_named: asked.reply == Some(entry.zxid),
             fits: fits(asked.operation, &entry.change),
-            is_heard: asked.heard.is_some_and(|heard| heard <= proposed),
+            is_heard: asked.heard.is_some_and(|heard| heard.number <= proposed),
+            is_delivered: origin.is_none() || origin == asked.heard.map(|heard| heard.incarnation),
             is_open: asked.reply.is_none(),
             is_next: settled[asked.place.0][..asked.place.1].iter().all(|&is| is),
             goes_on: last.get(&entry.session) == Some(&(asked.place.0, proposed)),
@@ -113,13 +118,23 @@ fn attribute(history: &History, entries: &mut [LoggedTxn]) {
     }
 }
 
+/// Returns the run of the leader that proposed a transaction, if the request can only have come in there.
+fn only_origin(history: &History, entry: &LoggedTxn) -> Option<u32> {
+    let ledger = &history.ledger;
+    let (leader, run) = ledger.leaders.get(&Zxid(entry.zxid).epoch().0)?;
+    let is_forwarded = ledger
+        .forwarded
+        .contains(&(*leader, entry.session, entry.cxid));
+    (!is_forwarded).then_some(*run)
+}
+
 type Requests<'a> = BTreeMap<(i64, i32), Vec<Asked<'a>>>;
 
 /// Returns all requests that may become transactions, by session and number. The second value says
 /// for each connection which requests are matched or answered.
 fn requests(history: &History) -> (Requests<'_>, Vec<Vec<bool>>) {
     let heard = history.heard.iter();
-    let heard: BTreeMap<_, u64> = heard.map(|h| ((h.link, h.xid), h.number)).collect();
+    let heard: BTreeMap<_, Heard> = heard.map(|h| ((h.link, h.xid), *h)).collect();
     let mut requests = Requests::new();
     let mut settled = Vec::new();
     for (connection, conversation) in history.connections.iter().enumerate() {
@@ -246,7 +261,15 @@ mod tests {
 
     /// Returns the index of the connection to which each transaction is matched.
     fn attributed(connections: Vec<Conversation>, txns: &[(i32, &str)]) -> Vec<i32> {
-        let mut history = History::new(&Options::alone(1));
+        attributed_in(History::new(&Options::alone(1)), connections, txns)
+    }
+
+    /// Does the same in a given history. Connection 0 leads to run 1 of a server, connection 1 to run 2.
+    fn attributed_in(
+        mut history: History,
+        connections: Vec<Conversation>,
+        txns: &[(i32, &str)],
+    ) -> Vec<i32> {
         history.homes.insert(SESSION, 1);
         let mut number = 0;
         for connection in &connections {
@@ -258,7 +281,7 @@ mod tests {
                     link: connection.link,
                     session: SESSION,
                     xid: sent.xid,
-                    incarnation: 1,
+                    incarnation: connection.link.0 as u32 + 1,
                 });
             }
         }
@@ -330,6 +353,22 @@ mod tests {
         assert_eq!(attributed(both(&[], &[(2, 1)]), &[(2, "/b")]), [1]);
         // No connection has a third request.
         assert_eq!(attributed(both(&[], &[]), &[(3, "/a")]), [-1]);
+    }
+
+    #[test]
+    fn the_leader_s_own_request_wins_unless_another_was_forwarded() {
+        for (is_forwarded, expected) in [(false, 0), (true, 1)] {
+            let mut history = History::new(&Options::alone(1));
+            history.ledger.leaders.insert(0, (3, 1));
+            if is_forwarded {
+                history.ledger.forwarded.insert((3, SESSION, 1));
+            }
+            let both = [0, 1].map(|number| connection(number, &["/a"], &[]));
+            assert_eq!(
+                attributed_in(history, both.into(), &[(1, "/a")]),
+                [expected]
+            );
+        }
     }
 
     #[test]

@@ -162,6 +162,10 @@ impl Server {
             p28::sends(ctx, self.index, packet);
         }
         acks::sends(ctx, self.index, link_of(link), leads, packet);
+        if let Packet::Request(request) = packet {
+            let forwarded = (other, request.session.0, request.cxid.0);
+            ctx.history.ledger.forwarded.insert(forwarded);
+        }
         if let Packet::Revalidated {
             session,
             valid: true,
