@@ -81,9 +81,23 @@ fn is_name_char(c: char) -> bool {
         | '\u{fff0}'..='\u{ffff}' | '\u{10000}'..)
 }
 
+/// Splits any text at its last `/`.
+#[inline]
+pub fn split_last(path: &str) -> Option<(&str, &str)> {
+    // Names are short. Starting the search of `str` takes longer than this loop.
+    let at = path.bytes().rposition(|byte| byte == b'/')?;
+    Some((&path[..at], &path[at + 1..]))
+}
+
+/// Returns a path without its last name. The result is empty for the root and its children.
+#[inline]
+pub fn above(path: &str) -> &str {
+    split_last(path).map_or("", |(parent, _)| parent)
+}
+
 /// Splits a valid path into its parent's path and its own name; `None` for the root.
 pub fn split(path: &str) -> Option<(&str, &str)> {
-    match path.rsplit_once('/')? {
+    match split_last(path)? {
         (_, "") => None,
         ("", name) => Some(("/", name)),
         (parent, name) => Some((parent, name)),
@@ -98,6 +112,14 @@ pub fn upwards(path: &str) -> impl Iterator<Item = &str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn any_text_is_split_at_its_last_slash() {
+        for text in ["", "/", "a", "/a", "/a/b", "a//", "/caf\u{e9}/\u{e9}"] {
+            assert_eq!(split_last(text), text.rsplit_once('/'));
+        }
+        assert_eq!(["/", "/a", "/a/b"].map(above), ["", "", "/a"]);
+    }
 
     #[test]
     fn shapes() {

@@ -16,6 +16,7 @@ use crate::tree::Tree;
 use crate::znode::Znode;
 use alloc::string::String;
 use alloc::vec::Vec;
+use grevy_proto::path::split_last;
 use grevy_proto::txn::{CreateKind, CreateTxn, SetAclTxn, SetDataTxn, Txn, TxnHeader};
 use grevy_proto::{ErrorCode, SessionId, Stat, StatPersisted, Zxid};
 
@@ -158,7 +159,7 @@ impl Tree {
                 let stat = self.arena.node(id).stat();
                 return stat.czxid.max(stat.mzxid).max(stat.pzxid) <= self.last_zxid;
             }
-            match path.rsplit_once('/') {
+            match split_last(path) {
                 Some((parent, _)) => path = parent,
                 None => return false,
             }
@@ -497,7 +498,7 @@ fn failed(parts: &[Txn<'_>]) -> Vec<AppliedOp> {
 /// Returns the parent's path, empty for the root's children. The root and malformed paths have no
 /// parent.
 fn parent_of(path: &str) -> Result<&str, ErrorCode> {
-    match path.rsplit_once('/') {
+    match split_last(path) {
         Some((_, "")) | None => Err(ErrorCode::BadArguments),
         Some((parent, _)) => Ok(parent),
     }

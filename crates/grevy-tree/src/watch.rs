@@ -19,6 +19,7 @@ use crate::change::ChangeKind;
 use alloc::vec::Vec;
 use foldhash::fast::FixedState;
 use grevy_proto::event::EventType;
+use grevy_proto::path::split_last;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 use path::{PathId, Paths};
@@ -308,7 +309,7 @@ fn lost(old: Modes, new: Modes, table: Modes) -> usize {
 
 /// Returns the parent's path, if any. Clients may watch any string, also malformed paths.
 fn parent(path: &str) -> Option<&str> {
-    match path.rsplit_once('/')? {
+    match split_last(path)? {
         ("", "") => None,
         ("", _) => Some("/"),
         (parent, _) => Some(parent),

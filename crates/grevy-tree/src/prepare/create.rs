@@ -7,6 +7,7 @@ use alloc::borrow::Cow;
 use alloc::format;
 use alloc::vec::Vec;
 use grevy_proto::acl::perms;
+use grevy_proto::path::above;
 use grevy_proto::request::{Create, CreateMode};
 use grevy_proto::txn::{CreateKind, CreateTxn, Txn};
 use grevy_proto::{Acl, ErrorCode, OpCode, StatPersisted};
@@ -69,7 +70,7 @@ impl Preparer<'_> {
         count: i32,
     ) -> Txn<'r> {
         let context = self.context;
-        let parent_path = path.rsplit_once('/').map_or("", |(parent, _)| parent);
+        let parent_path = above(&path);
         let (parent_at, at) = (self.at(parent_path), self.at(&path));
         if let Some(parent) = self.look(parent_at) {
             let digest = parent.digest();

@@ -4,6 +4,7 @@ use super::{Preparer, next_version, parent_of};
 use crate::ephemeral_type::EphemeralType;
 use crate::warm::AT_ONCE;
 use grevy_proto::acl::perms;
+use grevy_proto::path::above;
 use grevy_proto::request::{Delete, PathOnly};
 use grevy_proto::txn::{DeleteTxn, Txn};
 use grevy_proto::{ErrorCode, SessionId};
@@ -66,7 +67,7 @@ impl Preparer<'_> {
 
     /// Records that the znode is deleted, and updates its parent.
     pub(super) fn remove(&mut self, path: &str) {
-        self.remove_children(parent(path), 1);
+        self.remove_children(above(path), 1);
         self.remove_alone(path);
     }
 
@@ -75,8 +76,8 @@ impl Preparer<'_> {
         for some in paths.chunks(AT_ONCE) {
             let bytes = some.iter().map(|path| path.as_ref().as_bytes());
             self.pending.warm(self.tree, bytes);
-            for siblings in some.chunk_by(|a, b| parent(a.as_ref()) == parent(b.as_ref())) {
-                self.remove_children(parent(siblings[0].as_ref()), siblings.len());
+            for siblings in some.chunk_by(|a, b| above(a.as_ref()) == above(b.as_ref())) {
+                self.remove_children(above(siblings[0].as_ref()), siblings.len());
                 for path in siblings {
                     self.remove_alone(path.as_ref());
                 }
@@ -106,11 +107,6 @@ impl Preparer<'_> {
             self.add_usage(path, -(bytes as i64), -1);
         }
     }
-}
-
-/// Returns the path of the parent; the empty one for the root.
-fn parent(path: &str) -> &str {
-    path.rsplit_once('/').map_or("", |(parent, _)| parent)
 }
 
 /// Returns the parent's path. Built-in znodes are refused.

@@ -28,6 +28,7 @@ use crate::tree::Tree;
 use alloc::boxed::Box;
 use grevy_proto::dialect::decode_parts;
 use grevy_proto::multi::decode_multi;
+use grevy_proto::path::split_last;
 use grevy_proto::request::{self, Reconfig};
 use grevy_proto::txn::{DIGEST_VERSION, Txn, TxnDigest, TxnHeader};
 use grevy_proto::{Decode, ErrorCode, Id, OpCode, Reader, SessionId, StatPersisted, Xid, Zxid};
@@ -306,8 +307,8 @@ impl Preparer<'_> {
 
 /// Returns the parent's path. The path may not have been validated yet.
 fn parent_of(path: &str) -> Result<&str, ErrorCode> {
-    match path.rfind('/') {
-        Some(at) if !path.contains('\0') => Ok(&path[..at]),
+    match split_last(path) {
+        Some((parent, _)) if !path.contains('\0') => Ok(parent),
         _ => Err(ErrorCode::BadArguments),
     }
 }

@@ -13,6 +13,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::{Arc, Weak};
 use alloc::vec::Vec;
 use grevy_proto::Acl;
+use grevy_proto::path::above;
 use grevy_proto::txn::{
     CreateKind, DIGEST_VERSION, DeleteTxn, SetAclTxn, SetDataTxn, Txn, TxnDigest,
 };
@@ -201,7 +202,7 @@ impl<'b> Restorer<'_, 'b> {
         let mut left: BTreeMap<&str, i32> = BTreeMap::new();
         for path in paths {
             if self.backup.wanted(path).is_some() && self.preparer.look(self.at(path)).is_none() {
-                *left.entry(parent_of(path)).or_default() += 1;
+                *left.entry(above(path)).or_default() += 1;
             }
         }
         for path in paths {
@@ -209,7 +210,7 @@ impl<'b> Restorer<'_, 'b> {
                 continue;
             };
             let Some(present) = self.preparer.look(self.at(path)) else {
-                if let Some(left) = left.get_mut(parent_of(path)) {
+                if let Some(left) = left.get_mut(above(path)) {
                     *left -= 1;
                     let left = *left;
                     self.create_one(path, &wanted, left);
@@ -227,7 +228,7 @@ impl<'b> Restorer<'_, 'b> {
     /// Creates a znode of the backup. The parent's counter goes on, and ends no lower than in the
     /// backup. `left`: how many further children the parent will get.
     fn create_one(&mut self, path: &str, wanted: &Znode<'b>, left: i32) {
-        let parent_path = parent_of(path);
+        let parent_path = above(path);
         let parent = self.preparer.look(self.at(parent_path));
         let parent = parent.filter(|parent| {
             let kind = self.kind(parent);
@@ -337,10 +338,6 @@ impl<'b> Restorer<'_, 'b> {
             self.parts.extend(raised.into_iter().flatten());
         }
     }
-}
-
-fn parent_of(path: &str) -> &str {
-    path.rsplit_once('/').map_or("", |(parent, _)| parent)
 }
 
 fn or_root(path: &str) -> &str {
