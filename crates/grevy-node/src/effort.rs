@@ -8,6 +8,8 @@ use grevy_proto::{Decode as _, OpCode, Reader};
 pub const LONG: usize = 64 << 10;
 /// A path in the end of a session causes as much work as a part of a multi that is this many times as long.
 const BARE_PATH: usize = 3;
+/// Effort for each ephemeral znode in the end of a session, if the paths are not known.
+const EPHEMERAL: usize = 40;
 
 /// Returns the effort for a request or a transaction with this record, in bytes of a multi that takes equally long.
 #[inline]
@@ -35,6 +37,12 @@ pub(crate) fn of_long_entry(entry: &[u8]) -> usize {
     let op = header.and_then(|header| OpCode::from_wire(header.op));
     let effort = op.map(|op| of_record(op, reader.rest()));
     effort.filter(|effort| *effort >= LONG).unwrap_or(0)
+}
+
+/// Returns the effort for the end of a session with so many ephemeral znodes if that takes long, and otherwise 0.
+pub(crate) fn of_long_end(ephemerals: usize) -> usize {
+    let effort = ephemerals * EPHEMERAL;
+    if effort >= LONG { effort } else { 0 }
 }
 
 /// Returns the rest of a create's record, which begins with the access control list.

@@ -149,6 +149,13 @@ impl Forwarding {
         each.filter(|effort| *effort >= effort::LONG).sum()
     }
 
+    /// The sessions whose closeSession is among the requests.
+    pub fn ending(&self) -> impl Iterator<Item = SessionId> {
+        let requests = self.sessions.values().flatten().map(|it| &it.request);
+        let ends = requests.filter(|request| request.op == OpCode::CloseSession);
+        ends.map(|request| request.session)
+    }
+
     /// Adds a request, to be sent with [`Waiting::packet`].
     pub fn push(&mut self, waiting: Waiting) {
         let session = waiting.request.session;

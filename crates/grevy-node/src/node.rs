@@ -372,6 +372,20 @@ impl Node {
         decided.sum::<usize>() + self.forwarding.long_writes()
     }
 
+    /// The [effort] for ends of large sessions that [`Node::long_writes`] cannot see. A forwarded request lists no
+    /// paths, and with `closeSessionTxn.enabled=false` a transaction lists none.
+    pub fn long_ends(&self, tree: &Tree) -> usize {
+        let decided = self.queue.iter().filter_map(|queued| match queued {
+            Queued::Txn { header, entry, .. } if header.op == OpCode::CloseSession.wire() => {
+                (effort::of_long_entry(entry) == 0).then_some(header.session)
+            }
+            _ => None,
+        });
+        let sessions = decided.chain(self.forwarding.ending());
+        let each = sessions.map(|session| tree.ephemerals_count_of(session));
+        each.map(effort::of_long_end).sum()
+    }
+
     /// The last transaction that is decided.
     pub fn decided(&self) -> Zxid {
         self.queued

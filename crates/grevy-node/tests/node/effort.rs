@@ -1,7 +1,8 @@
 //! Writes that take long. The shell decides the next one only when these are applied.
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, create_record};
 use crate::world::World;
+use grevy_node::NodeConfig;
 use grevy_node::effort::LONG;
 use grevy_proto::request::{Create, SetAcl, SetData};
 use grevy_proto::{Acl, Encode as _, Id, OpCode};
@@ -72,6 +73,45 @@ fn the_end_of_a_session_with_many_ephemeral_znodes_is_a_long_write() {
     }
     world.send(client, OpCode::CloseSession, &());
     assert_long_until_applied(&mut world);
+}
+
+#[test]
+fn the_end_of_a_large_session_is_long_if_its_transaction_lists_no_paths() {
+    let mut config = NodeConfig::default();
+    config.prepare.close_session_paths = false;
+    let mut world = World::with(config);
+    for (ephemerals, is_long) in [(10, false), (2000, true)] {
+        let (client, _) = world.connect();
+        for number in 0..ephemerals {
+            world.create(client, &format!("/{number}"), 1);
+            world.sync();
+        }
+        world.send(client, OpCode::CloseSession, &());
+        assert_eq!(world.node.long_ends(&world.tree) >= LONG, is_long);
+        world.sync();
+        assert_eq!(world.node.long_ends(&world.tree), 0);
+    }
+}
+
+#[test]
+fn a_follower_counts_the_end_of_a_large_session_before_its_leader_answers() {
+    let patience = Duration::from_secs(30);
+    let mut cluster = Cluster::new(3, 0, 1);
+    cluster.start_all();
+    cluster.all_serve(patience);
+    let follower = (cluster.leader().unwrap() + 1) % 3;
+    let client = cluster.connect(follower);
+    cluster.run_until("a session", patience, |c| {
+        c.session(follower, client).is_some()
+    });
+    for path in (0..2000).map(|number| format!("/{number}")) {
+        cluster.request(follower, client, OpCode::Create, &create_record(&path, 1));
+        cluster.run_until("the znode", patience, |c| c.exists(follower, &path));
+    }
+    cluster.request(follower, client, OpCode::CloseSession, &[]);
+    assert!(cluster.long_ends(follower) >= LONG);
+    cluster.run_until("the end", patience, |c| !c.exists(follower, "/0"));
+    assert_eq!(cluster.long_ends(follower), 0);
 }
 
 #[test]

@@ -192,7 +192,7 @@ impl Turn {
             return false;
         };
         // Messages that came while the node was busy go first.
-        let under_way = node.long_writes();
+        let under_way = node.long_writes() + node.long_ends(&driver.tree.glance());
         if under_way >= MOST || !driver.waiting.is_empty() {
             self.has_waited |= under_way >= MOST;
             return false;

@@ -323,6 +323,11 @@ impl Cluster {
         self.servers[at].run.as_ref().unwrap().node.long_writes()
     }
 
+    pub fn long_ends(&self, at: usize) -> usize {
+        let run = self.servers[at].run.as_ref().unwrap();
+        run.node.long_ends(&run.tree)
+    }
+
     pub fn digest(&self, at: usize) -> i64 {
         self.servers[at].run.as_ref().unwrap().tree.digest()
     }
