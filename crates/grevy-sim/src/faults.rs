@@ -102,10 +102,12 @@ pub fn inject(world: &mut World) {
         }
         Kind::CrashSoon => {
             // The operation may belong to the server's next start.
-            server.crash_at = Some(server.disk.ops() + random.below(30));
-            if let Some(at) = server.crash_at {
-                server.disk.crash_at(at);
-            }
+            let done = server.disk.ops();
+            let soon = done + random.below(30);
+            // A disk whose power is off stays so, even if its server has not noticed yet.
+            let at = server.crash_at.filter(|at| *at <= done).unwrap_or(soon);
+            server.crash_at = Some(at);
+            server.disk.crash_at(at);
         }
         Kind::Kill if server.is_up() => {
             ctx.counts.fault("kill");
