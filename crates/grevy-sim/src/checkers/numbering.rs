@@ -109,7 +109,8 @@ fn attribute(history: &History, entries: &mut [LoggedTxn]) {
             Some(asked) => {
                 asked.is_taken = true;
                 last.insert(entry.session, (asked.place.0, proposed));
-                settled[asked.place.0][asked.place.1] = true;
+                // Earlier requests are over, too. Some were refused without a transaction.
+                settled[asked.place.0][..=asked.place.1].fill(true);
                 number(asked.place.0, entry.cxid)
             }
             // No request has a negative number.
@@ -369,6 +370,16 @@ mod tests {
                 [expected]
             );
         }
+    }
+
+    #[test]
+    fn a_request_before_a_matched_one_is_not_missing() {
+        let older = connection(0, &["/x", "/y", "/c"], &[(1, 8), (2, 9)]);
+        let newer = connection(1, &["/refused", "/b", "/c"], &[]);
+        let mut history = History::new(&Options::alone(1));
+        history.ledger.reached.extend([(1, 10), (2, 11)]);
+        let txns = [(2, "/b"), (3, "/c")];
+        assert_eq!(attributed_in(history, vec![older, newer], &txns), [1, 1]);
     }
 
     #[test]
