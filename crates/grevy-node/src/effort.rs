@@ -8,7 +8,7 @@ use grevy_proto::{Decode as _, OpCode, Reader};
 pub const LONG: usize = 64 << 10;
 /// A path in the end of a session causes as much work as a part of a multi that is this many times as long.
 const BARE_PATH: usize = 3;
-/// Effort for each ephemeral znode in the end of a session, if the paths are not known.
+/// Effort for each ephemeral znode in the end of a session, if the paths are not known. It equals that for a short path.
 const EPHEMERAL: usize = 40;
 
 /// Returns the effort for a request or a transaction with this record, in bytes of a multi that takes equally long.

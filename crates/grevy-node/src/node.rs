@@ -372,8 +372,8 @@ impl Node {
         decided.sum::<usize>() + self.forwarding.long_writes()
     }
 
-    /// The [effort] for ends of large sessions that [`Node::long_writes`] cannot see. A forwarded request lists no
-    /// paths, and with `closeSessionTxn.enabled=false` a transaction lists none.
+    /// The [effort] for ends of large sessions whose records list no paths: forwarded requests, and transactions
+    /// with `closeSessionTxn.enabled=false`. Once proposed, a forwarded end also counts as a transaction.
     pub fn long_ends(&self, tree: &Tree) -> usize {
         let decided = self.queue.iter().filter_map(|queued| match queued {
             Queued::Txn { header, entry, .. } if header.op == OpCode::CloseSession.wire() => {

@@ -84,12 +84,12 @@ fn is_name_char(c: char) -> bool {
 /// Splits any text at its last `/`.
 #[inline]
 pub fn split_last(path: &str) -> Option<(&str, &str)> {
-    // Names are short. Starting the search of `str` takes longer than this loop.
+    // Names are short. Setting up `rsplit_once` takes longer than this loop.
     let at = path.bytes().rposition(|byte| byte == b'/')?;
     Some((&path[..at], &path[at + 1..]))
 }
 
-/// Returns a path without its last name. The result is empty for the root and its children.
+/// Returns a path without its last name. The result is empty for the root and its children, unlike in [`split`].
 #[inline]
 pub fn above(path: &str) -> &str {
     split_last(path).map_or("", |(parent, _)| parent)

@@ -56,7 +56,7 @@ pub struct Ledger {
     pub holders: BTreeMap<i64, BTreeSet<usize>>,
     /// The leader of each epoch, and that server's run.
     pub leaders: BTreeMap<u32, (usize, u32)>,
-    /// Requests that other servers have sent to a server: this server, the session and the request's number.
+    /// Requests that servers have forwarded: the receiver, the session and the request's number.
     pub forwarded: BTreeSet<(usize, i64, i32)>,
     /// Whether emptied servers may begin a history of their own now, as long as it has no transaction.
     pub may_begin_anew: bool,

@@ -119,7 +119,7 @@ fn attribute(history: &History, entries: &mut [LoggedTxn]) {
     }
 }
 
-/// Returns the run of the leader that proposed a transaction, if the request can only have come in there.
+/// Returns the run of the leader that proposed a transaction, if no server has forwarded such a request to that leader.
 fn only_origin(history: &History, entry: &LoggedTxn) -> Option<u32> {
     let ledger = &history.ledger;
     let (leader, run) = ledger.leaders.get(&Zxid(entry.zxid).epoch().0)?;
