@@ -144,16 +144,20 @@ impl Forwarding {
 
     /// The [effort] for all requests that take long.
     pub fn long_writes(&self) -> usize {
-        let requests = self.sessions.values().flatten().map(|it| &it.request);
-        let each = requests.map(|request| effort::of_record(request.op, &request.record));
+        let each = self
+            .requests()
+            .map(|request| effort::of_record(request.op, &request.record));
         each.filter(|effort| *effort >= effort::LONG).sum()
     }
 
     /// The sessions whose closeSession is among the requests.
     pub fn ending(&self) -> impl Iterator<Item = SessionId> {
-        let requests = self.sessions.values().flatten().map(|it| &it.request);
-        let ends = requests.filter(|request| request.op == OpCode::CloseSession);
+        let ends = self.requests().filter(|it| it.op == OpCode::CloseSession);
         ends.map(|request| request.session)
+    }
+
+    fn requests(&self) -> impl Iterator<Item = &Request<'static>> {
+        self.sessions.values().flatten().map(|it| &it.request)
     }
 
     /// Adds a request, to be sent with [`Waiting::packet`].

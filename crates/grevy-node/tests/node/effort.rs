@@ -2,11 +2,13 @@
 
 use crate::cluster::{Cluster, create_record};
 use crate::world::World;
-use grevy_node::NodeConfig;
 use grevy_node::effort::LONG;
+use grevy_node::{ClientId, NodeConfig};
 use grevy_proto::request::{Create, SetAcl, SetData};
 use grevy_proto::{Acl, Encode as _, Id, OpCode};
 use std::time::Duration;
+
+const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A list of more than [`LONG`] bytes.
 fn long_list() -> Vec<Acl> {
@@ -15,6 +17,19 @@ fn long_list() -> Vec<Acl> {
         id: Id::new("ip", format!("10.0.{}.{}", number / 256, number % 256)),
     };
     (0..4000).map(entry).chain([Acl::OPEN]).collect()
+}
+
+/// Starts three servers, and opens a session at a follower.
+fn client_at_follower() -> (Cluster, usize, ClientId) {
+    let mut cluster = Cluster::new(3, 0, 1);
+    cluster.start_all();
+    cluster.all_serve(PATIENCE);
+    let follower = (cluster.leader().unwrap() + 1) % 3;
+    let client = cluster.connect(follower);
+    cluster.run_until("a session", PATIENCE, |c| {
+        c.session(follower, client).is_some()
+    });
+    (cluster, follower, client)
 }
 
 fn assert_long_until_applied(world: &mut World) {
@@ -95,36 +110,20 @@ fn the_end_of_a_large_session_is_long_if_its_transaction_lists_no_paths() {
 
 #[test]
 fn a_follower_counts_the_end_of_a_large_session_before_its_leader_answers() {
-    let patience = Duration::from_secs(30);
-    let mut cluster = Cluster::new(3, 0, 1);
-    cluster.start_all();
-    cluster.all_serve(patience);
-    let follower = (cluster.leader().unwrap() + 1) % 3;
-    let client = cluster.connect(follower);
-    cluster.run_until("a session", patience, |c| {
-        c.session(follower, client).is_some()
-    });
+    let (mut cluster, follower, client) = client_at_follower();
     for path in (0..2000).map(|number| format!("/{number}")) {
         cluster.request(follower, client, OpCode::Create, &create_record(&path, 1));
-        cluster.run_until("the znode", patience, |c| c.exists(follower, &path));
+        cluster.run_until("the znode", PATIENCE, |c| c.exists(follower, &path));
     }
     cluster.request(follower, client, OpCode::CloseSession, &[]);
     assert!(cluster.long_ends(follower) >= LONG);
-    cluster.run_until("the end", patience, |c| !c.exists(follower, "/0"));
+    cluster.run_until("the end", PATIENCE, |c| !c.exists(follower, "/0"));
     assert_eq!(cluster.long_ends(follower), 0);
 }
 
 #[test]
 fn a_follower_counts_long_lists_and_no_long_data_before_its_leader_answers() {
-    let patience = Duration::from_secs(30);
-    let mut cluster = Cluster::new(3, 0, 1);
-    cluster.start_all();
-    cluster.all_serve(patience);
-    let follower = (cluster.leader().unwrap() + 1) % 3;
-    let client = cluster.connect(follower);
-    cluster.run_until("a session", patience, |c| {
-        c.session(follower, client).is_some()
-    });
+    let (mut cluster, follower, client) = client_at_follower();
     let data = vec![7; 2 * LONG];
     let set = SetData {
         path: "/".into(),
