@@ -278,13 +278,13 @@ pub(super) fn monitor(parts: &Parts, _: &Query) -> Facts {
     if parts.config.administration.metrics == Metrics::Null {
         return facts;
     }
-    metrics::all_numbers(parts, |name, number| {
+    for (name, number) in metrics::all_numbers(parts) {
         let value = match number {
             Number::Integer(number) => number.into(),
             Number::Float(number) => number.into(),
         };
-        facts.insert(name.into(), value);
-    });
+        facts.insert(name, value);
+    }
     if matches!(parts.config.administration.metrics, Metrics::Prometheus(_)) {
         facts.extend(metrics::medians(parts).map(|(name, median)| {
             let median = median.map_or(Value::from("NaN"), Value::from);

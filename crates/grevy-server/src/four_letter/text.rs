@@ -334,7 +334,7 @@ pub(super) fn mntr(parts: &Parts) -> String {
     if parts.config.administration.metrics == Metrics::Null {
         return lines.0;
     }
-    metrics::all_numbers(parts, |name, number| {
+    metrics::for_all_numbers(parts, |name, number| {
         lines.0.push_str("zk_");
         name.append_to(&mut lines.0);
         lines.0.push('\t');

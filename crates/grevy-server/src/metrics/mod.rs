@@ -32,4 +32,5 @@ pub use operations::{OPERATIONS, Operations, Run};
 pub use per_thread::PerThread;
 pub use summary::{Distribution, Sizes, Times};
 pub use uncounted::{Group, UNCOUNTED};
-pub use value::{Number, NumberName, Value, numbers, prometheus_numbers};
+pub use value::{Number, Value, numbers, prometheus_numbers};
+pub(crate) use value::{NumberName, each_number, each_prometheus_number};

@@ -59,7 +59,7 @@ impl std::fmt::Display for Number {
 
 /// The name of one number, in pieces. There are thousands, and most are only copied into an answer.
 #[derive(Debug, Clone, Copy)]
-pub struct NumberName<'a> {
+pub(crate) struct NumberName<'a> {
     /// The figure of a summary, such as `avg_`.
     prefix: &'static str,
     /// The server or the topmost znode.
@@ -79,7 +79,7 @@ impl NumberName<'_> {
     }
 
     /// Appends the name to a text.
-    pub fn append_to(self, text: &mut String) {
+    pub(crate) fn append_to(self, text: &mut String) {
         text.push_str(self.prefix);
         if let Some(key) = self.key {
             text.push_str(key);
@@ -98,8 +98,27 @@ impl From<NumberName<'_>> for String {
     }
 }
 
-/// Calls `each` with the numbers of a metric, under the names of ZooKeeper's `DefaultMetricsProvider`.
-pub fn numbers(info: &Info, value: &Value, each: &mut impl FnMut(NumberName<'_>, Number)) {
+/// Returns the numbers of a metric, with the names of ZooKeeper's `DefaultMetricsProvider`.
+pub fn numbers(info: &Info, value: &Value) -> Vec<(String, Number)> {
+    let mut all = Vec::new();
+    each_number(info, value, &mut |name, it| all.push((name.into(), it)));
+    all
+}
+
+/// Returns the numbers of summaries with the names that ZooKeeper's `PrometheusMetricsProvider` has
+/// in `mntr`. Its names with a quantile are left out, because Telegraf does not accept them.
+pub fn prometheus_numbers(info: &Info, value: &Value) -> Vec<(String, Number)> {
+    let mut all = Vec::new();
+    each_prometheus_number(info, value, &mut |name, it| all.push((name.into(), it)));
+    all
+}
+
+/// Calls `each` with the [`numbers`], without making a string for each name.
+pub(crate) fn each_number(
+    info: &Info,
+    value: &Value,
+    each: &mut impl FnMut(NumberName<'_>, Number),
+) {
     let name = NumberName::of(info);
     let keyed = |key| NumberName {
         key: Some(key),
@@ -122,9 +141,8 @@ pub fn numbers(info: &Info, value: &Value, each: &mut impl FnMut(NumberName<'_>,
     }
 }
 
-/// Calls `each` with the numbers of a summary, under the names that ZooKeeper's `PrometheusMetricsProvider`
-/// has in `mntr`. Its names with a quantile are left out, because Telegraf does not accept them.
-pub fn prometheus_numbers(
+/// Calls `each` with the [`prometheus_numbers`].
+pub(crate) fn each_prometheus_number(
     info: &Info,
     value: &Value,
     each: &mut impl FnMut(NumberName<'_>, Number),
@@ -182,13 +200,20 @@ mod tests {
             about: "",
         };
         let written = |kind, value: &Value| -> Vec<String> {
-            let mut lines = Vec::new();
-            numbers(&info(kind), value, &mut |name, number| {
-                lines.push(format!("{} {number}", String::from(name)));
-            });
-            lines
+            numbers(&info(kind), value)
+                .iter()
+                .map(|(name, number)| format!("{name} {number}"))
+                .collect()
         };
         let set = Value::Set(vec![("a".to_owned(), 3)]);
+        let summary = Value::nothing(Kind::Summary);
+        assert_eq!(
+            prometheus_numbers(&info(Kind::Summary), &summary),
+            [
+                ("x_count".to_owned(), Number::Integer(0)),
+                ("x_sum".to_owned(), Number::Float(0.0))
+            ]
+        );
         let by_server = Value::Distributions(vec![("2".to_owned(), Distribution::empty(false))]);
         assert_eq!(written(Kind::SummarySet, &by_server)[0], "avg_2_x 0.0");
         assert_eq!(written(Kind::GaugeSet, &set), ["a_x 3"]);

@@ -6,7 +6,7 @@ use crate::config::Metrics;
 use crate::inspect::ensemble;
 use crate::metrics::{
     COUNTED, Distribution, INTERVAL, Info, Kind, Number, NumberName, OPERATIONS, UNCOUNTED, Value,
-    numbers, prometheus_numbers,
+    each_number, each_prometheus_number,
 };
 use crate::parts::Parts;
 use crate::stats;
@@ -45,14 +45,21 @@ pub fn read(parts: &Parts) -> Vec<(&'static Info, Value)> {
     readings
 }
 
-/// Calls `each` with all numbers, under the names of `mntr` without `zk_`. ZooKeeper's provider for Prometheus
-/// has other names for summaries; with that provider, both are there.
-pub fn all_numbers(parts: &Parts, mut each: impl FnMut(NumberName<'_>, Number)) {
+/// Returns all numbers with the names of `mntr`, without `zk_`. ZooKeeper's provider for Prometheus has
+/// other names for summaries; with that provider, both are there.
+pub fn all_numbers(parts: &Parts) -> Vec<(String, Number)> {
+    let mut all = Vec::new();
+    for_all_numbers(parts, |name, number| all.push((name.into(), number)));
+    all
+}
+
+/// Calls `each` with [`all_numbers`], without making a string for each name.
+pub(crate) fn for_all_numbers(parts: &Parts, mut each: impl FnMut(NumberName<'_>, Number)) {
     let is_prometheus = matches!(parts.config.administration.metrics, Metrics::Prometheus(_));
     for (info, value) in read(parts) {
-        numbers(info, &value, &mut each);
+        each_number(info, &value, &mut each);
         if is_prometheus {
-            prometheus_numbers(info, &value, &mut each);
+            each_prometheus_number(info, &value, &mut each);
         }
     }
 }
