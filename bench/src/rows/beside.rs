@@ -1,4 +1,4 @@
-//! `beside`: measures gets and sets of ordinary clients beside clients that ask for much.
+//! `beside` and `ens-beside`: measure gets and sets of ordinary clients beside clients that ask for much.
 
 use super::{Bench, ready};
 use crate::client::{Asker, Client, LARGEST, Large, further, prepare};
@@ -7,11 +7,11 @@ use crate::failure::Result;
 use crate::load::fixed::{self, Stream, histogram};
 use crate::load::{Mix, Work, closed, keys};
 use crate::report::Figure;
-use crate::server::{Kind, Target};
+use crate::server::{Ensemble, Kind, Target};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-const ROW: &str = "beside";
 /// Number of neighbours that send their requests at the same time.
 const NEIGHBOURS: usize = 3;
 /// Ordinary requests per second.
@@ -42,18 +42,18 @@ impl Neighbour {
     }
 
     /// Sends requests until `stop` is true.
-    fn disturb(self, target: &Target, stop: &AtomicBool) -> Result<()> {
+    fn disturb(self, server: SocketAddr, stop: &AtomicBool) -> Result<()> {
         match self {
             Neighbour::None => {}
             Neighbour::Asks(work) => {
-                let mut asker = Asker::connect(target.address, work, LARGEST)?;
+                let mut asker = Asker::connect(server, work, LARGEST)?;
                 while !stop.load(Ordering::Relaxed) {
                     asker.repeat()?;
                 }
             }
             Neighbour::Reconnects => {
                 while !stop.load(Ordering::Relaxed) {
-                    drop(Client::connect(target.address, PATIENCE)?);
+                    drop(Client::connect(server, PATIENCE)?);
                 }
             }
         }
@@ -61,17 +61,57 @@ impl Neighbour {
     }
 }
 
+/// The servers to which the clients of a row connect.
+struct Places {
+    ordinary: Target,
+    neighbours: [SocketAddr; NEIGHBOURS],
+}
+
+/// Measures a single server.
 pub fn measure(bench: &mut Bench<'_>, kind: Kind) -> Result<()> {
     let mut home = bench.launcher.home(kind, "beside", 1_000_000)?;
     if kind == Kind::Grevy {
         home.add(further::SETTINGS);
     }
     let mut child = home.start()?;
-    let mut client = ready(&mut child)?;
-    let target = child.target;
+    drop(ready(&mut child)?);
+    let places = Places {
+        ordinary: child.target,
+        neighbours: [child.target.address; NEIGHBOURS],
+    };
+    measure_all(bench, kind, "beside", &places)?;
+    child.stop()?;
+    home.remove();
+    Ok(())
+}
+
+/// Measures ordinary clients at a follower, while each server of the ensemble has one neighbour.
+pub fn measure_ensemble(bench: &mut Bench<'_>, kind: Kind, row: &'static str) -> Result<()> {
+    let mut ensemble = Ensemble::new(bench.launcher, kind, "beside")?.without_routine_snapshots();
+    if kind == Kind::Grevy {
+        ensemble.add(further::SETTINGS);
+    }
+    ensemble.start_all()?;
+    let follower = ensemble.others(ensemble.leader()?)[0];
+    let places = Places {
+        ordinary: ensemble.target(follower),
+        neighbours: std::array::from_fn(|member| ensemble.target(member).address),
+    };
+    measure_all(bench, kind, row, &places)?;
+    ensemble.remove()
+}
+
+/// Measures ordinary clients alone, and beside each kind of neighbour.
+fn measure_all(
+    bench: &mut Bench<'_>,
+    kind: Kind,
+    row: &'static str,
+    places: &Places,
+) -> Result<()> {
+    let mut client = Client::connect(places.ordinary.address, PATIENCE)?;
     prepare(&mut client, LARGEST)?;
     keys::make_directories(&mut client, KEYS)?;
-    closed::fill(&target, KEYS)?;
+    closed::fill(&places.ordinary, KEYS)?;
     let asks = Large::all(kind == Kind::Grevy).map(Neighbour::Asks);
     // The first measurement only warms the server up.
     let mut is_warm = false;
@@ -80,7 +120,7 @@ pub fn measure(bench: &mut Bench<'_>, kind: Kind) -> Result<()> {
         .chain(asks)
         .chain([Neighbour::Reconnects])
     {
-        let latencies = beside(bench, &target, neighbour)?;
+        let latencies = beside(bench, places, neighbour)?;
         if !std::mem::replace(&mut is_warm, true) {
             continue;
         }
@@ -89,17 +129,14 @@ pub fn measure(bench: &mut Bench<'_>, kind: Kind) -> Result<()> {
             Figure::lower(neighbour.name(), "ms, p99 of sets"),
         ];
         for (figure, latency) in figures.into_iter().zip(latencies) {
-            bench.report.add(kind, ROW, figure, latency);
+            bench.report.add(kind, row, figure, latency);
         }
     }
-    drop(client);
-    child.stop()?;
-    home.remove();
     Ok(())
 }
 
 /// Measures ordinary clients beside `neighbour`. Returns the p99 of their gets and sets in ms.
-fn beside(bench: &Bench<'_>, target: &Target, neighbour: Neighbour) -> Result<[f64; 2]> {
+fn beside(bench: &Bench<'_>, places: &Places, neighbour: Neighbour) -> Result<[f64; 2]> {
     let stream = |mix, rate, connections| Stream {
         work: Work::new(mix, KEYS, ""),
         rate,
@@ -108,12 +145,13 @@ fn beside(bench: &Bench<'_>, target: &Target, neighbour: Neighbour) -> Result<[f
     let streams = vec![stream(Mix::Get, GETS, 10), stream(Mix::Set, SETS, 5)];
     let stop = AtomicBool::new(false);
     let ran = std::thread::scope(|scope| {
-        let neighbours: Vec<_> = (0..NEIGHBOURS)
-            .map(|_| scope.spawn(|| neighbour.disturb(target, &stop)))
-            .collect();
+        let stop = &stop;
+        let neighbours = places
+            .neighbours
+            .map(|server| scope.spawn(move || neighbour.disturb(server, stop)));
         let warm = clock::now() + SECOND;
         let end = warm + bench.settings.measure.as_nanos() as u64;
-        let ran = fixed::run(target, streams, warm, |now| now > end);
+        let ran = fixed::run(&places.ordinary, streams, warm, |now| now > end);
         stop.store(true, Ordering::Relaxed);
         for neighbour in neighbours {
             if let Ok(result) = neighbour.join() {

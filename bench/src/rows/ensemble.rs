@@ -3,7 +3,7 @@
 mod join;
 mod loss;
 
-use super::{Bench, throughput};
+use super::{Bench, beside, throughput};
 use crate::client::Client;
 use crate::clock::{self, SECOND};
 use crate::failure::{Failure, Result};
@@ -113,11 +113,12 @@ const HANDOVER: &str = "ens-handover";
 const FREEZE: &str = "ens-freeze";
 const JOIN: &str = "ens-join";
 const JOINING: &str = "ens-joining";
+const BESIDE: &str = "ens-beside";
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The other rows, with descriptions.
-const OTHERS: [(&str, &str); 6] = [
+const OTHERS: [(&str, &str); 7] = [
     (RATE, "setData through a follower at a fixed rate"),
     (
         KILL,
@@ -138,6 +139,10 @@ const OTHERS: [(&str, &str); 6] = [
     (
         JOINING,
         "setData at the leader at a fixed rate, while an empty server joins",
+    ),
+    (
+        BESIDE,
+        "gets and sets at a follower, while each server has a client that sends the largest requests",
     ),
 ];
 
@@ -205,6 +210,11 @@ pub fn run(bench: &mut Bench<'_>, names: &[&'static str], kinds: &[Kind]) {
         if has(JOINING) {
             bench.attempt(JOINING, kind, |bench| {
                 join::under_load(bench, kind, JOINING)
+            });
+        }
+        if has(BESIDE) {
+            bench.attempt(BESIDE, kind, |bench| {
+                beside::measure_ensemble(bench, kind, BESIDE)
             });
         }
     }

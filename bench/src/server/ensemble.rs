@@ -91,6 +91,13 @@ impl Ensemble {
         self
     }
 
+    /// Adds lines to the configuration of all servers, from their next start on.
+    pub fn add(&mut self, lines: &str) {
+        for member in &mut self.members {
+            member.home.add(lines);
+        }
+    }
+
     /// Starts one server, without waiting until it serves clients.
     pub fn start(&mut self, member: usize) -> Result<()> {
         let one = &mut self.members[member];
