@@ -410,6 +410,15 @@ impl Node {
         self.outputs.pop_front()
     }
 
+    /// Returns the next task if that is a packet for another server or an entry for the log. These tasks may be
+    /// carried out before [`Node::apply_committed`], so that other servers do not wait for this one's tree.
+    pub fn poll_ahead(&mut self) -> Option<Output> {
+        match self.outputs.front()? {
+            Output::Peer(PeerOutput::Send { .. } | PeerOutput::Append { .. }) => self.poll(),
+            _ => None,
+        }
+    }
+
     /// When [`Node::handle_timeout`] is due next.
     pub fn next_timeout(&self) -> Option<Time> {
         if self.failure.is_some() {

@@ -4,12 +4,14 @@ use super::peers::Peers;
 use super::traffic::Traffic;
 use super::{Deferred, Driver};
 use crate::clients::map::ClientAccess;
+use crate::peers::quorum::Link;
 use crate::storage::log_queue::LogItem;
 use crate::tree_lock::Applying;
 use grevy_node::noted::Noted;
 use grevy_node::{Exclusive, Node, Now, Output, Part, PeerOutput, Service, Shell, Tally};
 use grevy_tree::Tree;
 use parking_lot::MutexGuard;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tracing::{error, info, warn};
 
@@ -30,6 +32,22 @@ pub struct Call<'a> {
 struct Access<'a, 'c> {
     applying: Applying<'a>,
     clients: &'a ClientAccess<'c>,
+    /// Packets for other servers, until the first pause.
+    unsent: Option<Unsent<'a>>,
+}
+
+/// Packets that the node has asked for before it applies transactions.
+struct Unsent<'a> {
+    peers: &'a Peers,
+    traffic: &'a mut Traffic,
+    links: &'a mut Vec<Arc<Link>>,
+}
+
+impl Unsent<'_> {
+    fn send(self) {
+        self.traffic.queue_packets(self.peers, self.links);
+        self.links.iter().for_each(|link| link.send_now());
+    }
 }
 
 impl Exclusive for Access<'_, '_> {
@@ -37,10 +55,14 @@ impl Exclusive for Access<'_, '_> {
         self.applying.tree()
     }
 
-    /// Also sends what earlier transactions have caused, and lets connections come and go.
+    /// Also sends what earlier transactions have caused, and lets connections come and go. Learners get their
+    /// COMMIT at the first pause, and so apply long transactions at the same time as the leader.
     fn apart<R>(&mut self, work: impl FnOnce() -> R) -> R {
-        let clients = self.clients;
+        let (clients, unsent) = (self.clients, self.unsent.take());
         self.applying.apart(|| {
+            if let Some(unsent) = unsent {
+                unsent.send();
+            }
             clients.deliver();
             work()
         })
@@ -54,9 +76,19 @@ impl Shell for Call<'_> {
 
     fn apply_committed(&mut self) {
         self.clients.release();
+        while let Some(output) = self.node.poll_ahead() {
+            self.carry_out(output);
+        }
         let clients = &self.clients;
-        let applying = self.driver.tree.apply();
-        let mut access = Access { applying, clients };
+        let mut access = Access {
+            applying: self.driver.tree.apply(),
+            clients,
+            unsent: self.driver.peers.as_ref().map(|peers| Unsent {
+                peers,
+                traffic: &mut self.traffic,
+                links: &mut self.after.links,
+            }),
+        };
         let watches = &*self.driver.watches;
         self.node
             .apply_committed(self.now, &mut access, watches, clients);
@@ -119,12 +151,10 @@ impl Call<'_> {
         if self.traffic.is_empty() {
             return;
         }
-        let (driver, traffic) = (self.driver, std::mem::take(&mut self.traffic));
+        let (driver, mut traffic) = (self.driver, std::mem::take(&mut self.traffic));
         let (watch, metrics) = (&driver.ensemble, &*driver.metrics);
         if let Some(peers) = &driver.peers {
-            for (link, packets) in traffic.packets {
-                peers.with(link, &mut self.after.links, |link| link.push_all(&packets));
-            }
+            traffic.queue_packets(peers, &mut self.after.links);
         }
         if !traffic.entries.is_empty() {
             let entries = traffic.entries.iter().map(|it| (it.zxid, &*it.bytes));

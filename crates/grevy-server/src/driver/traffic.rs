@@ -1,10 +1,13 @@
 //! Collects the tasks that each transaction causes, so that many share the locks of the log, of the links and of the
 //! metrics. Taken one by one, these locks cost a twentieth of a write in an ensemble.
 
+use super::peers::Peers;
+use crate::peers::quorum::Link;
 use grevy_node::PeerOutput as Output;
 use grevy_proto::Zxid;
 use grevy_proto::quorum::Packet;
 use grevy_zab::{LinkId, LogEntry};
+use std::sync::Arc;
 
 /// Most tasks to collect. They stay in the processor's cache until they are carried out.
 const MOST: usize = 512;
@@ -51,6 +54,13 @@ impl Traffic {
     pub fn is_one_commit(&self) -> bool {
         let is_commit = |(_, packets): &(_, Vec<_>)| matches!(packets[..], [Packet::Commit(_)]);
         !self.is_empty() && self.entries.is_empty() && self.packets.iter().all(is_commit)
+    }
+
+    /// Moves the packets to the queues of their links, and adds these links to `touched`.
+    pub fn queue_packets(&mut self, peers: &Peers, touched: &mut Vec<Arc<Link>>) {
+        for (link, packets) in self.packets.drain(..) {
+            peers.with(link, touched, |link| link.push_all(&packets));
+        }
     }
 
     fn packets_for(&mut self, link: LinkId) -> &mut Vec<Packet> {
@@ -102,7 +112,7 @@ mod tests {
     #[test]
     fn a_commit_is_alone_only_without_any_other_task() {
         let commit = |link| send(link, Packet::Commit(Zxid(1)));
-        let (zxid, entry) = (Zxid(2), std::sync::Arc::<[u8]>::from([0]));
+        let (zxid, entry) = (Zxid(2), Arc::<[u8]>::from([0]));
         let append = Output::Append { zxid, entry };
         for (tasks, is_alone) in [
             (vec![commit(1), commit(2)], true),

@@ -5,6 +5,7 @@ use crate::client::Client;
 use crate::ports::ports;
 use crate::stuck_disk::{Gate, Gated};
 use crate::test_server::TestServer;
+use grevy_node::Watches as _;
 use grevy_proto::txn::{SetDataTxn, Txn, TxnEntry, TxnHeader};
 use grevy_proto::{Encode, ErrorCode, OpCode, SessionId, Xid, Zxid};
 use grevy_server::config::{self, Arguments, OnDisk};
@@ -173,6 +174,20 @@ fn each_commit_reaches_the_followers_although_no_write_follows() {
         assert_eq!(writer.set("/counter", b"x"), ErrorCode::Ok);
         assert_eq!(watcher.event(), "/counter");
     }
+}
+
+/// The leader cannot apply a change while the test has its watches.
+#[test]
+fn a_follower_applies_a_long_transaction_before_the_leader_has_done_so() {
+    let ensemble = Ensemble::new("early-commit", "");
+    let (leader, follower) = ensemble.roles();
+    let mut client = ensemble.client(follower);
+    client.create("/a", b"", 0);
+    ensemble.compare(leader, follower);
+    let watches = &ensemble.get(leader).parts.watches;
+    let result = watches.with(|_| client.set("/a", &[7; 100_000]));
+    assert_eq!(result, ErrorCode::Ok);
+    ensemble.compare(leader, follower);
 }
 
 #[test]
