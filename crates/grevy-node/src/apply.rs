@@ -138,6 +138,7 @@ impl Node {
                         origin,
                     };
                     self.apply(now, committed, access, watches, clients);
+                    self.turns.applied(now.time, &entry);
                     changes += TXN + len(&txn);
                     if !self.compare_digest(now, header.zxid, digest, access.tree()) {
                         return;
@@ -183,6 +184,10 @@ impl Node {
         let tree = access.tree();
         if tree.is_cleared() && tree.last_zxid() == self.peer.last() {
             self.peer.set_written(written(tree));
+        }
+        if self.turns.has_line() {
+            self.give_turn(now, tree);
+            self.follow_up(now);
         }
         self.try_stop(now);
     }

@@ -1,15 +1,20 @@
 //! Tells by a write's record whether deciding and applying it takes long. Data costs little, because it is
 //! only copied. Parts of a multi, entries of an access control list and paths are looked at one by one.
 
+use crate::request::Request;
+use grevy_proto::dialect::{Part, decode_parts};
 use grevy_proto::txn::TxnHeader;
 use grevy_proto::{Decode as _, OpCode, Reader};
+use grevy_tree::Tree;
 
 /// A write takes long from this effort on.
 pub const LONG: usize = 64 << 10;
+/// While writes with this effort are under way, no further long one is begun.
+pub const VERY_LONG: usize = 512 << 10;
 /// A path in the end of a session causes as much work as a part of a multi that is this many times as long.
 const BARE_PATH: usize = 3;
-/// Effort for each ephemeral znode in the end of a session, if the paths are not known. It equals that for a short path.
-const EPHEMERAL: usize = 40;
+/// Effort for each znode that a write deletes, if the paths are not known. It equals that for a short path.
+const UNNAMED: usize = 40;
 
 /// Returns the effort for a request or a transaction with this record, in bytes of a multi that takes equally long.
 #[inline]
@@ -28,6 +33,7 @@ pub fn of_record(op: OpCode, record: &[u8]) -> usize {
 }
 
 /// Returns the effort for an entry of the log if that takes long, and otherwise 0.
+#[inline]
 pub(crate) fn of_long_entry(entry: &[u8]) -> usize {
     if entry.len() * BARE_PATH < LONG {
         return 0;
@@ -41,8 +47,31 @@ pub(crate) fn of_long_entry(entry: &[u8]) -> usize {
 
 /// Returns the effort for the end of a session with so many ephemeral znodes if that takes long, and otherwise 0.
 pub(crate) fn of_long_end(ephemerals: usize) -> usize {
-    let effort = ephemerals * EPHEMERAL;
+    let effort = ephemerals * UNNAMED;
     if effort >= LONG { effort } else { 0 }
+}
+
+/// Returns the effort for the znodes that a request would delete without naming them.
+pub(crate) fn of_unnamed(request: &Request<'_>, tree: &Tree) -> usize {
+    let znodes = match request.op {
+        OpCode::CloseSession => tree.ephemerals_count_of(request.session),
+        OpCode::DialectMulti => removed_below(&request.record, tree),
+        _ => 0,
+    };
+    znodes.saturating_mul(UNNAMED)
+}
+
+/// Counts the znodes that a multi in the dialect of ClickHouse Keeper would delete without naming them.
+pub fn removed_below(record: &[u8], tree: &Tree) -> usize {
+    let below = |part: &Part<'_>| match part {
+        Part::RemoveRecursive(request) => {
+            let all = tree.at_most(&request.path, |top| top.descendant_count());
+            all.min(request.limit())
+        }
+        _ => 0,
+    };
+    let parts = decode_parts(&mut Reader::new(record)).unwrap_or_default();
+    parts.iter().map(below).sum()
 }
 
 /// Returns the rest of a create's record, which begins with the access control list.

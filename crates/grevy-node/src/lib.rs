@@ -17,6 +17,7 @@ mod read_only;
 pub mod reads;
 pub mod session_clock;
 pub mod time;
+mod turns;
 pub mod watches;
 
 mod apply;

@@ -11,7 +11,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use grevy_proto::election::Notification;
 use grevy_proto::quorum::{Forwarded, Packet};
-use grevy_proto::{OpCode, ServerId};
+use grevy_proto::{OpCode, ServerId, SessionId};
 use grevy_tree::Tree;
 use grevy_zab::{LinkId, StillNeeded};
 
@@ -126,7 +126,9 @@ impl Node {
             }
             Packet::Revalidate { session, timeout } => {
                 self.peer.heard(now.time, link);
-                if from_learner {
+                if from_learner && session == SessionId::NONE {
+                    self.turn_message(now, tree, link, timeout);
+                } else if from_learner {
                     self.tally.revalidations += 1;
                     self.revalidate(now, clients, link, session, timeout);
                 } else if self.relays_for(link) {
@@ -152,7 +154,9 @@ impl Node {
                 }
             }
             Packet::Revalidated { session, valid } => {
-                if from_leader {
+                if from_leader && session == SessionId::NONE {
+                    self.turns.answered();
+                } else if from_leader {
                     self.session_judged(now, clients, session, valid);
                 }
             }

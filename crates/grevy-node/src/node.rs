@@ -35,6 +35,7 @@ use crate::sessions::Resuming;
 use crate::stopping::Stopping;
 use crate::tally::Tally;
 use crate::time::{Now, Time};
+use crate::turns::Turns;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
@@ -130,6 +131,7 @@ pub struct Node {
     pub(crate) local: LocalSessions,
     pub(crate) read_only: ReadOnly,
     pub(crate) forwarding: Forwarding,
+    pub(crate) turns: Turns,
     /// Syncs of this learner that the leader has answered, each with the zxid committed by then.
     pub(crate) answered_syncs: VecDeque<(Zxid, SyncOf)>,
     /// Clients that resume a session at this learner.
@@ -263,6 +265,7 @@ impl Node {
             local: LocalSessions::new(config.tick),
             read_only: ReadOnly::new(config.tick, now.time),
             forwarding: Forwarding::default(),
+            turns: Turns::default(),
             answered_syncs: VecDeque::new(),
             resuming: BTreeMap::new(),
             revalidations: Revalidations::default(),

@@ -4,6 +4,7 @@ use crate::forwarding::Forwarding;
 use crate::node::{ForLearners, Node, Queued};
 use crate::output::{Output, Service};
 use crate::time::Now;
+use crate::turns::Turns;
 use core::sync::atomic::Ordering;
 use grevy_proto::{ErrorCode, OpCode};
 use grevy_zab::Part;
@@ -43,6 +44,7 @@ impl Node {
     fn lose_leader(&mut self) {
         self.answered_syncs.clear();
         self.revalidations.clear();
+        self.turns = Turns::default();
         self.snapshot_for_learners = ForLearners::No;
         self.syncs = 0;
         for queued in &mut self.queue {

@@ -65,7 +65,10 @@ impl Node {
         }
         match self.decides_writes() {
             true => self.submit_here(now, tree, client, &request),
-            false => self.forward(tree, client, request),
+            false => {
+                self.turns.forwarded(now.time, tree, &request);
+                self.forward(tree, client, request);
+            }
         }
         self.follow_up(now);
     }

@@ -25,4 +25,5 @@ mod screening;
 mod sessions;
 mod stopping;
 mod successor;
+mod turns;
 mod world;

@@ -3,10 +3,13 @@
 //! with the reads, but never more than half of the processors.
 //!
 //! All writes are applied in one order, so a short one behind long ones has to wait. A very long write
-//! is therefore decided only when the one before it is applied, and also all that came meanwhile.
+//! is therefore decided only when the one before it is applied, and also all that came meanwhile. In an
+//! ensemble, the servers also take turns with such writes.
 //! A long read keeps writes from being applied. Its thread then rests for a moment, until these writes are through.
 
 use super::Driver;
+use grevy_node::Node;
+use grevy_node::effort::VERY_LONG;
 use grevy_proto::Zxid;
 use parking_lot::{Condvar, Mutex};
 use std::collections::VecDeque;
@@ -24,8 +27,6 @@ const PATIENCE: Duration = Duration::from_millis(500);
 const NOTICED: Duration = Duration::from_millis(2);
 /// Longest wait of reads for the writes that came during the last one.
 const MOST_REST: Duration = Duration::from_millis(20);
-/// Most [effort](grevy_node::effort) for long writes under way, behind which the next one is decided.
-const MOST: usize = 512 << 10;
 
 /// A request that takes long, with everything that is needed to handle it.
 pub type Work = Box<dyn FnOnce() + Send>;
@@ -167,6 +168,10 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
         if is_write {
             turn = Turn::default();
             work();
+            if let Some(driver) = driver.upgrade() {
+                let now = driver.clock.now();
+                driver.with_node(|node, _| node.end_turn(now, &driver.tree.glance()));
+            }
         } else {
             read(work, driver);
         }
@@ -191,10 +196,19 @@ impl Turn {
         let Some(node) = driver.node.try_lock_for(BEAT) else {
             return false;
         };
+        driver.with_locked(node, |node, _| self.is_next(driver, node))
+    }
+
+    fn is_next(&mut self, driver: &Driver, node: &mut Node) -> bool {
+        let tree = driver.tree.glance();
+        let has_turn = node.take_turn(driver.clock.now(), &tree);
+        let under_way = node.long_writes() + node.long_ends(&tree);
+        if !has_turn || under_way >= VERY_LONG {
+            self.has_waited = true;
+            return false;
+        }
         // Messages that came while the node was busy go first.
-        let under_way = node.long_writes() + node.long_ends(&driver.tree.glance());
-        if under_way >= MOST || !driver.waiting.is_empty() {
-            self.has_waited |= under_way >= MOST;
+        if !driver.waiting.is_empty() {
             return false;
         }
         if under_way > 0 || !self.has_waited {

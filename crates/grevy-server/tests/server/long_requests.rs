@@ -1,6 +1,7 @@
 //! Tests requests about thousands of znodes, which another thread handles than those of other clients.
 
 use crate::client::{Client, request_frame};
+use crate::ensemble::Ensemble;
 use crate::test_server::TestServer;
 use grevy_proto::multi::{MultiHeader, MultiOp, encode_multi};
 use grevy_proto::reply::ReplyHeader;
@@ -123,4 +124,31 @@ fn long_requests_are_seen_whole_and_answered_in_order() {
             .join()
             .expect("the other client saw only whole transactions");
     });
+}
+
+#[test]
+fn very_long_writes_at_all_servers_at_once_take_effect() {
+    let ensemble = Ensemble::new("turns", "");
+    let mut client = ensemble.client(1);
+    client.create("/n", b"", 0);
+    client.create_all("/n", (0..ZNODES).map(|number| format!("{number:04}")));
+    std::thread::scope(|scope| {
+        for id in 1..=3 {
+            let mut client = ensemble.client(id);
+            scope.spawn(move || {
+                for round in 1..=ROUNDS {
+                    let frame = set_all(1, &[round; 200]);
+                    client.stream.write_all(&frame).expect("it is taken");
+                    data(&mut client, 1, 0);
+                }
+            });
+        }
+    });
+    client.sync();
+    client
+        .stream
+        .write_all(&read(2, &[0]))
+        .expect("it is taken");
+    assert_eq!(data(&mut client, 2, 1), [[ROUNDS; 200]]);
+    (2..=3).for_each(|id| ensemble.compare(id, 1));
 }

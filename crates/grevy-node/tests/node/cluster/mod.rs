@@ -328,6 +328,18 @@ impl Cluster {
         run.node.long_ends(&run.tree)
     }
 
+    pub fn take_turn(&mut self, at: usize) -> bool {
+        let mut has_turn = false;
+        self.call(at, |node, now, tree, _| {
+            has_turn = node.take_turn(now, tree)
+        });
+        has_turn
+    }
+
+    pub fn end_turn(&mut self, at: usize) {
+        self.call(at, |node, now, tree, _| node.end_turn(now, tree));
+    }
+
     pub fn digest(&self, at: usize) -> i64 {
         self.servers[at].run.as_ref().unwrap().tree.digest()
     }
@@ -648,6 +660,11 @@ impl Cluster {
                 assert!(self.now.time <= end, "{what}: waits\n{}", notes.join("\n"));
             }
         }
+    }
+
+    /// Does everything that is under way, while no time passes.
+    pub fn finish_all(&mut self) {
+        while self.step_at_once() {}
     }
 
     /// Does one of the things that are under way; `false`: there is none.

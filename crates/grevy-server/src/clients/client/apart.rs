@@ -7,10 +7,9 @@ use super::{Client, Sent, Serve};
 use crate::clients::word::Word;
 use grevy_node::dialect::SpokenDialect;
 use grevy_node::{Connection, Time, View, effort};
-use grevy_proto::dialect::{Part, alone, decode_parts};
-use grevy_proto::{OpCode, Reader, SessionId};
+use grevy_proto::dialect::alone;
+use grevy_proto::{OpCode, SessionId};
 use grevy_tree::Tree;
-use std::borrow::Cow;
 use std::task::{Context, Poll};
 
 /// A request of many parts takes long from this length on, in bytes.
@@ -53,19 +52,10 @@ pub(super) fn takes_long<W>(
 /// Counts the znodes that a write in the dialect would delete without naming them.
 fn removed_below(op: OpCode, frame: &[u8], tree: &Tree) -> usize {
     let record = frame.get(HEADER..).unwrap_or_default();
-    let record = match op {
-        OpCode::Multi => Cow::Borrowed(record),
-        _ => Cow::Owned(alone(op, record)),
-    };
-    let below = |part: &Part<'_>| match part {
-        Part::RemoveRecursive(request) => {
-            let all = tree.at_most(&request.path, |top| top.descendant_count());
-            all.min(request.limit())
-        }
-        _ => 0,
-    };
-    let parts = decode_parts(&mut Reader::new(&record)).unwrap_or_default();
-    parts.iter().map(below).sum()
+    match op {
+        OpCode::Multi => effort::removed_below(record, tree),
+        _ => effort::removed_below(&alone(op, record), tree),
+    }
 }
 
 impl Serve {

@@ -1,0 +1,172 @@
+//! Turns of an ensemble's servers to begin long writes.
+//!
+//! Each server begins a long write only when the ones that it knows of are applied. Servers that do so at the
+//! same moment would keep short writes waiting for all of theirs. For a while after a very long write, a server
+//! therefore asks the leader first, who gives one server a turn at a time.
+//!
+//! Turns only delay requests that no node has yet. No guarantee depends on them, and a server may go on without one.
+
+use crate::effort::{self, LONG, VERY_LONG};
+use crate::node::Node;
+use crate::request::Request;
+use crate::time::{Now, Time};
+use alloc::collections::VecDeque;
+use core::time::Duration;
+use grevy_proto::SessionId;
+use grevy_proto::quorum::Packet;
+use grevy_tree::Tree;
+use grevy_zab::{LinkId, Part};
+
+/// Time for which servers take turns after a very long write.
+const CROWDED: Duration = Duration::from_secs(1);
+/// After this time, the leader takes a turn away from a server that has not ended it.
+const LONGEST: Duration = Duration::from_millis(500);
+/// The timeout in a REVALIDATE without a session that asks for a turn.
+const ASK: i32 = 1;
+/// The timeout in a REVALIDATE without a session that ends a turn, or takes the question back.
+const END: i32 = 0;
+
+/// The state of turns at one server.
+#[derive(Debug, Default)]
+pub(crate) struct Turns {
+    /// Until this time, long writes need a turn.
+    crowded_until: Time,
+    own: Own,
+    /// At a leader: the servers that wait for a turn, each once.
+    line: VecDeque<Server>,
+    /// At a leader: the server whose turn it is, and since when.
+    holder: Option<(Server, Time)>,
+}
+
+/// This server's own turn.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum Own {
+    #[default]
+    Unasked,
+    Asked,
+    Granted,
+}
+
+/// A server, as its leader knows it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Server {
+    Leader,
+    Learner(LinkId),
+}
+
+impl Turns {
+    /// Notes a transaction that is applied.
+    pub fn applied(&mut self, now: Time, entry: &[u8]) {
+        if effort::of_long_entry(entry) >= VERY_LONG {
+            self.crowded_until = now + CROWDED;
+        }
+    }
+
+    /// Notes a write that goes to the leader. Only the leader knows for sure how long it is, and whether it is
+    /// over if its client hangs up.
+    pub fn forwarded(&mut self, now: Time, tree: &Tree, request: &Request<'_>) {
+        if effort::of_record(request.op, &request.record) >= VERY_LONG
+            || effort::of_unnamed(request, tree) >= LONG
+        {
+            self.crowded_until = now + CROWDED;
+        }
+    }
+
+    /// Handles the leader's answer. Earlier versions give no turns, and answer at once that the session is unknown.
+    pub fn answered(&mut self) {
+        if self.own == Own::Asked {
+            self.own = Own::Granted;
+        }
+    }
+
+    /// Whether servers wait for a turn.
+    pub fn has_line(&self) -> bool {
+        !self.line.is_empty()
+    }
+}
+
+impl Node {
+    /// Returns whether this server may begin a long write as far as other servers are concerned. Asks the leader
+    /// if needed. Call [`Node::end_turn`] when the node has the write, or when waiting has taken too long.
+    pub fn take_turn(&mut self, now: Now, tree: &Tree) -> bool {
+        if self.turns.own == Own::Unasked {
+            if now.time >= self.turns.crowded_until || !self.has_turns() {
+                return true;
+            }
+            self.turns.own = Own::Asked;
+            self.tell_leader(now, tree, ASK);
+        }
+        self.turns.own == Own::Granted
+    }
+
+    /// Ends this server's turn, or its wait for one.
+    pub fn end_turn(&mut self, now: Now, tree: &Tree) {
+        if core::mem::take(&mut self.turns.own) != Own::Unasked {
+            self.tell_leader(now, tree, END);
+        }
+    }
+
+    /// Whether this server leads an ensemble, or is connected to a leader that is no Java server.
+    fn has_turns(&self) -> bool {
+        match *self.peer.part() {
+            Part::Leading { .. } => self.peer.is_member(),
+            Part::Following { leader, .. } | Part::Observing { leader, .. } => {
+                self.peer.confirms_syncs() && self.peer.master() == Some(leader)
+            }
+            _ => false,
+        }
+    }
+
+    fn tell_leader(&mut self, now: Now, tree: &Tree, timeout: i32) {
+        let session = SessionId::NONE;
+        match self.peer.leader_link() {
+            Some(link) => self
+                .peer
+                .send(link, Packet::Revalidate { session, timeout }),
+            None => self.queue_for_turn(now, tree, Server::Leader, timeout),
+        }
+        self.follow_up(now);
+    }
+
+    /// Handles a learner's REVALIDATE without a session.
+    pub(crate) fn turn_message(&mut self, now: Now, tree: &Tree, link: LinkId, timeout: i32) {
+        self.queue_for_turn(now, tree, Server::Learner(link), timeout);
+    }
+
+    /// Ends the server's turn or wait, and lets it wait behind all others if it asks.
+    fn queue_for_turn(&mut self, now: Now, tree: &Tree, server: Server, timeout: i32) {
+        let Turns { line, holder, .. } = &mut self.turns;
+        holder.take_if(|(holder, _)| *holder == server);
+        line.retain(|waiting| *waiting != server);
+        if timeout == ASK {
+            line.push_back(server);
+        }
+        self.give_turn(now, tree);
+    }
+
+    /// Gives the next server its turn, if the last one is over and no very long write is under way.
+    pub(crate) fn give_turn(&mut self, now: Now, tree: &Tree) {
+        let is_there = |server: &Server| match server {
+            Server::Leader => true,
+            Server::Learner(link) => self.peer.serves_learner(*link),
+        };
+        self.turns.line.retain(is_there);
+        let holds =
+            |(server, since): (Server, Time)| is_there(&server) && now.time - since < LONGEST;
+        if self.turns.holder.is_some_and(holds)
+            || self.long_writes() + self.long_ends(tree) >= VERY_LONG
+        {
+            return;
+        }
+        let next = self.turns.line.pop_front();
+        self.turns.holder = next.map(|server| (server, now.time));
+        match next {
+            Some(Server::Leader) => self.turns.answered(),
+            Some(Server::Learner(link)) => {
+                let (session, valid) = (SessionId::NONE, true);
+                self.peer.send(link, Packet::Revalidated { session, valid });
+            }
+            None => {}
+        }
+    }
+}
