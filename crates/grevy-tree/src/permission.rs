@@ -15,6 +15,8 @@ use alloc::boxed::Box;
 use alloc::format;
 use alloc::vec;
 use alloc::vec::Vec;
+use core::hash::BuildHasher as _;
+use foldhash::fast::FixedState;
 use grevy_proto::acl::perms;
 use grevy_proto::{Acl, ErrorCode, Id};
 use list::Index;
@@ -212,16 +214,19 @@ fn mask(entry: &Acl) -> Acl {
 }
 
 /// Keeps the first of equal entries. Sorts to find them, because a request may bring a very long
-/// list.
+/// list. Hashes spare most comparisons, and chosen collisions cost no more than these.
 fn remove_duplicates(acl: &mut Vec<Acl>) {
     if acl.len() < 2 {
         return;
     }
-    let mut order: Vec<usize> = (0..acl.len()).collect();
-    order.sort_by_key(|&at| (&acl[at], at));
+    let hasher = FixedState::default();
+    let hashed = |(at, entry)| (hasher.hash_one(entry), entry, at);
+    let mut order: Vec<(u64, &Acl, usize)> = acl.iter().enumerate().map(hashed).collect();
+    order.sort_unstable();
     let mut keep = vec![true; acl.len()];
     for pair in order.windows(2) {
-        keep[pair[1]] = acl[pair[0]] != acl[pair[1]];
+        let [(hash, entry, _), (next_hash, next, at)] = [pair[0], pair[1]];
+        keep[at] = (hash, entry) != (next_hash, next);
     }
     let mut keep = keep.into_iter();
     acl.retain(|_| keep.next().unwrap_or(true));

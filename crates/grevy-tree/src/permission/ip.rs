@@ -12,10 +12,7 @@ pub(super) struct Network {
 impl Network {
     /// Parses `address` or `address/bits`.
     pub(super) fn parse(text: &str) -> Option<Self> {
-        let (address, bits) = match text.split_once('/') {
-            Some((address, bits)) => (address, Some(bits)),
-            None => (text, None),
-        };
+        let (address, bits) = split_at_first(text, b'/');
         let address = parse_address(address)?;
         let width = width(address);
         let bits = match bits {
@@ -77,20 +74,29 @@ fn width(address: IpAddr) -> u32 {
 /// Parses the standard notation with two differences. Octets may have leading zeros, because
 /// existing lists use them. A v6 address must not embed a v4 address.
 pub(super) fn parse_address(text: &str) -> Option<IpAddr> {
-    if text.contains(':') {
-        return match text.contains('.') {
-            true => None,
-            false => text.parse().ok().map(|v6: Ipv6Addr| v6.into()),
-        };
+    match parse_v4(text) {
+        Some(v4) => Some(v4.into()),
+        None if text.contains('.') => None,
+        None => text.parse().ok().map(IpAddr::V6),
     }
+}
+
+fn parse_v4(text: &str) -> Option<Ipv4Addr> {
     let mut octets = [0; 4];
-    let mut parts = text.split('.');
+    let mut rest = Some(text);
     for octet in &mut octets {
-        *octet = parts.next()?.parse().ok()?;
+        let (part, behind) = split_at_first(rest?, b'.');
+        *octet = part.parse().ok()?;
+        rest = behind;
     }
-    match parts.next() {
-        Some(_) => None,
-        None => Some(Ipv4Addr::from(octets).into()),
+    rest.is_none().then(|| octets.into())
+}
+
+/// Splits a text at an ASCII character, if it has one. `split_once` takes several times as long for short texts.
+fn split_at_first(text: &str, ascii: u8) -> (&str, Option<&str>) {
+    match text.bytes().position(|byte| byte == ascii) {
+        Some(at) => (&text[..at], Some(&text[at + 1..])),
+        None => (text, None),
     }
 }
 

@@ -113,9 +113,10 @@ impl Eq for AccessList {}
 impl Index {
     fn new(entries: &[Acl], seed: u64) -> Self {
         let hasher = FixedState::with_seed(seed);
+        let networks = entries.iter().filter(|acl| acl.id.scheme == "ip").count();
         let mut index = Self {
-            ids: HashTable::with_capacity(entries.len()),
-            networks: HashMap::with_hasher(hasher.clone()),
+            ids: HashTable::with_capacity(entries.len() - networks),
+            networks: HashMap::with_capacity_and_hasher(networks, hasher.clone()),
             widths: Vec::new(),
             any_sasl_user: 0,
             hasher,
@@ -138,6 +139,7 @@ impl Index {
         index.widths = index.networks.keys().map(Network::bits).collect();
         index.widths.sort_unstable();
         index.widths.dedup();
+        index.widths.shrink_to_fit();
         index
     }
 
