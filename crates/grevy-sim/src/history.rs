@@ -205,7 +205,7 @@ pub struct Attached {
     pub session: i64,
     /// Link of the connection.
     pub link: LinkId,
-    /// Epoch at that time.
+    /// Epoch of the leader that allowed it. A deposed one may not know yet that a later epoch has begun.
     pub epoch: i64,
 }
 

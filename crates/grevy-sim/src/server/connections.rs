@@ -379,7 +379,7 @@ impl Server {
                     number: number.unwrap_or(ctx.history.reached),
                     session: session.0,
                     link,
-                    epoch: ctx.history.last() >> 32,
+                    epoch: node.peer().epoch().0.into(),
                 });
             }
         }
