@@ -96,11 +96,25 @@ impl Client {
         count: usize,
         fill: impl Fn(&mut Vec<u8>, i32, usize),
     ) -> Result<()> {
+        self.send_all(count, fill)?;
+        self.receive_all(what, count)
+    }
+
+    /// Does the first half of [`Client::ask_all`].
+    pub fn send_all(
+        &mut self,
+        count: usize,
+        fill: impl Fn(&mut Vec<u8>, i32, usize),
+    ) -> Result<()> {
         for number in 0..count {
             let xid = self.xid();
             fill(&mut self.out, xid, number);
         }
-        self.send()?;
+        self.send()
+    }
+
+    /// Does the second half of [`Client::ask_all`].
+    pub fn receive_all(&mut self, what: &str, count: usize) -> Result<()> {
         for _ in 0..count {
             self.receive()?;
             match wire::Reply::decode(&self.frame)?.err {

@@ -75,7 +75,7 @@ impl Heavy {
     }
 
     /// Appends a request of `size` with the given `xid`.
-    fn write(self, out: &mut Vec<u8>, xid: i32, size: usize) {
+    pub(super) fn write(self, out: &mut Vec<u8>, xid: i32, size: usize) {
         let parent = parent(size);
         let paths = || children(&parent, 0..size);
         wire::frame(out, |out| match self {

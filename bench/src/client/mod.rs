@@ -3,6 +3,7 @@
 mod asker;
 mod blocking;
 mod connection;
+mod crowd;
 pub mod further;
 mod heavy;
 mod pool;
@@ -13,6 +14,7 @@ pub mod wire;
 pub use asker::{Asker, Large};
 pub use blocking::Client;
 pub use connection::{Connection, DATA_BYTES, MULTI_SETS, Operation};
+pub use crowd::Crowd;
 pub use heavy::{Heavy, LARGEST, prepare};
 pub use pool::Pool;
 pub use probe::first_read;

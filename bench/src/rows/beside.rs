@@ -1,13 +1,14 @@
 //! `beside` and `ens-beside`: measure gets and sets of ordinary clients beside clients that ask for much.
 
 use super::{Bench, ready};
-use crate::client::{Asker, Client, LARGEST, Large, further, prepare};
+use crate::client::{Asker, Client, Crowd, LARGEST, Large, further, prepare};
 use crate::clock::{self, SECOND};
 use crate::failure::Result;
 use crate::load::fixed::{self, Stream, histogram};
 use crate::load::{Mix, Work, closed, keys};
 use crate::report::Figure;
 use crate::server::{Ensemble, Kind, Target};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -28,6 +29,8 @@ enum Neighbour {
     None,
     /// Sends the largest requests of a kind, one after another.
     Asks(Large),
+    /// Has many connections, which are all busy.
+    Crowd(Crowd),
     /// Opens sessions and leaves them.
     Reconnects,
 }
@@ -37,6 +40,7 @@ impl Neighbour {
         match self {
             Neighbour::None => "nobody",
             Neighbour::Asks(work) => work.name(),
+            Neighbour::Crowd(crowd) => crowd.name,
             Neighbour::Reconnects => "new sessions",
         }
     }
@@ -51,6 +55,7 @@ impl Neighbour {
                     asker.repeat()?;
                 }
             }
+            Neighbour::Crowd(crowd) => crowd.run(server, || stop.load(Ordering::Relaxed))?,
             Neighbour::Reconnects => {
                 while !stop.load(Ordering::Relaxed) {
                     drop(Client::connect(server, PATIENCE)?);
@@ -109,7 +114,10 @@ fn measure_all(
     places: &Places,
 ) -> Result<()> {
     let mut client = Client::connect(places.ordinary.address, PATIENCE)?;
-    prepare(&mut client, LARGEST)?;
+    let sizes = Crowd::ALL.map(|crowd| crowd.size);
+    for size in sizes.into_iter().chain([LARGEST]).collect::<BTreeSet<_>>() {
+        prepare(&mut client, size)?;
+    }
     keys::make_directories(&mut client, KEYS)?;
     closed::fill(&places.ordinary, KEYS)?;
     let asks = Large::all(kind == Kind::Grevy).map(Neighbour::Asks);
@@ -118,6 +126,7 @@ fn measure_all(
     for neighbour in [Neighbour::None, Neighbour::None]
         .into_iter()
         .chain(asks)
+        .chain(Crowd::ALL.map(Neighbour::Crowd))
         .chain([Neighbour::Reconnects])
     {
         let latencies = beside(bench, places, neighbour)?;

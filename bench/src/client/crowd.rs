@@ -1,0 +1,62 @@
+//! Many clients that each keep some requests in flight. No request takes long, but all together do.
+
+use super::{Client, Heavy, LARGEST};
+use crate::failure::Result;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+/// Number of connections of one crowd.
+const CLIENTS: usize = 30;
+/// Longest wait for an answer.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The requests of a crowd.
+#[derive(Clone, Copy, Debug)]
+pub struct Crowd {
+    /// The name in tables.
+    pub name: &'static str,
+    request: Heavy,
+    /// Size of each request, for which the znodes of [`prepare`](super::prepare) must exist.
+    pub size: usize,
+    /// Requests that each client sends at once.
+    depth: usize,
+}
+
+impl Crowd {
+    pub const ALL: [Crowd; 5] = [
+        Crowd::of("crowd: gets", Heavy::GetData, 2, 2000),
+        Crowd::of("crowd: large gets", Heavy::GetData, LARGEST, 1),
+        Crowd::of("crowd: sets", Heavy::SetData, 2, 500),
+        Crowd::of("crowd: large sets", Heavy::SetData, LARGEST, 1),
+        Crowd::of("crowd: multis", Heavy::MultiSet, 1000, 4),
+    ];
+
+    const fn of(name: &'static str, request: Heavy, size: usize, depth: usize) -> Crowd {
+        Crowd {
+            name,
+            request,
+            size,
+            depth,
+        }
+    }
+
+    /// Sends requests until `is_over`. Each client sends its next ones when it has all answers.
+    pub fn run(self, server: SocketAddr, is_over: impl Fn() -> bool) -> Result<()> {
+        let send = |client: &mut Client| {
+            client.send_all(self.depth, |out, xid, _| {
+                self.request.write(out, xid, self.size);
+            })
+        };
+        let clients = (0..CLIENTS).map(|_| Client::connect(server, PATIENCE));
+        let mut clients = clients.collect::<Result<Vec<_>>>()?;
+        clients.iter_mut().try_for_each(send)?;
+        while !is_over() {
+            for client in &mut clients {
+                client.receive_all(self.name, self.depth)?;
+                send(client)?;
+            }
+        }
+        let mut clients = clients.iter_mut();
+        clients.try_for_each(|client| client.receive_all(self.name, self.depth))
+    }
+}
