@@ -30,6 +30,7 @@ use crate::audit::{Audit, Audited};
 use crate::auth::{self, Exchange};
 use crate::config::NodeConfig;
 use crate::dialect::SpokenDialect;
+use crate::effort;
 use crate::missed::Ask;
 use crate::reads;
 use crate::request::{Request, named_path};
@@ -300,6 +301,11 @@ impl Connection {
         self.unanswered.submitted_bytes()
     }
 
+    /// The [weight](effort::weight) of the requests that the node has.
+    pub fn weight_under_way(&self) -> usize {
+        self.unanswered.weight()
+    }
+
     /// Expected bytes of the answers to reads that are accepted, but wait.
     pub fn bytes_expected(&self) -> usize {
         self.unanswered.expected()
@@ -503,12 +509,14 @@ impl Connection {
                     Some((asked, record)) => (Some(asked), OpCode::DialectMulti, record),
                     None => (None, op, reader.rest().into()),
                 };
+                let ids = auth::len(&self.ids);
                 self.unanswered.submit(Submitted {
                     xid: header.xid,
                     op,
                     received: view.now,
                     len: frame.len(),
-                    weight: frame.len() + auth::len(&self.ids),
+                    bytes: frame.len() + ids,
+                    weight: effort::weight(op, reader.rest(), ids),
                     path,
                     dialect: dialect.map(Box::new),
                     confirms: false,
@@ -598,6 +606,7 @@ impl Connection {
             op: OpCode::Sync,
             received: view.now,
             len: 0,
+            bytes: auth::len(&self.ids),
             weight: auth::len(&self.ids),
             path: 0,
             dialect: None,

@@ -9,12 +9,30 @@ use grevy_tree::Tree;
 
 /// A write takes long from this effort on.
 pub const LONG: usize = 64 << 10;
-/// While writes with this effort are under way, no further long one is begun.
+/// Effort under way from which on no further long write is begun.
 pub const VERY_LONG: usize = 512 << 10;
 /// A path in the end of a session causes as much work as a part of a multi that is this many times as long.
 const BARE_PATH: usize = 3;
 /// Effort for each znode that a write deletes, if the paths are not known. It equals that for a short path.
 const UNNAMED: usize = 40;
+/// Weight of each byte in a write that is not long.
+const BYTE: usize = 16;
+/// Further weight of each byte in the parts of a multi, or in an access control list.
+const PART: usize = 48;
+/// Weight of a write without its bytes.
+const WRITE: usize = 6 << 10;
+
+/// Returns a request's share of all that a server has under way: at least its bytes, with `more` that go with the
+/// record. Writes weigh more, by the time that later ones wait for them. Long writes do not, because they take turns.
+#[inline]
+pub fn weight(op: OpCode, record: &[u8], more: usize) -> usize {
+    let bytes = record.len() + more;
+    match of_record(op, record) {
+        _ if !op.is_change() => bytes,
+        LONG.. => bytes.max(VERY_LONG),
+        parts => WRITE + BYTE * bytes + PART * parts,
+    }
+}
 
 /// Returns the effort for a request or a transaction with this record, in bytes of a multi that takes equally long.
 #[inline]

@@ -11,7 +11,8 @@ pub trait Shell {
     /// Returns the node. `None`: the server has ended meanwhile.
     fn node(&mut self) -> Option<&mut Node>;
 
-    /// Calls [`Node::apply_committed`], with the tree locked exclusively.
+    /// Calls [`Node::apply_committed`], with the tree locked exclusively. May first carry out the tasks of
+    /// [`Node::poll_ahead`].
     fn apply_committed(&mut self);
 
     /// Carries out a task. If that calls the node again, it settles that call, too.

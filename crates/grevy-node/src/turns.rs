@@ -19,7 +19,7 @@ use grevy_zab::{LinkId, Part};
 
 /// Time for which servers take turns after a very long write.
 const CROWDED: Duration = Duration::from_secs(1);
-/// After this time, the leader takes a turn away from a server that has not ended it.
+/// Time after which the leader takes a turn away from a server that has not ended it.
 const LONGEST: Duration = Duration::from_millis(500);
 /// The timeout in a REVALIDATE without a session that asks for a turn.
 const ASK: i32 = 1;
@@ -29,12 +29,12 @@ const END: i32 = 0;
 /// The state of turns at one server.
 #[derive(Debug, Default)]
 pub(crate) struct Turns {
-    /// Until this time, long writes need a turn.
+    /// The time until which long writes need a turn.
     crowded_until: Time,
     own: Own,
-    /// At a leader: the servers that wait for a turn, each once.
+    /// The servers that wait for a turn from this leader, each once.
     line: VecDeque<Server>,
-    /// At a leader: the server whose turn it is, and since when.
+    /// The server that has a turn from this leader, and since when.
     holder: Option<(Server, Time)>,
 }
 

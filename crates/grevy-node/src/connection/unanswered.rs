@@ -17,6 +17,8 @@ pub(super) struct Submitted {
     /// Length of its frame, in bytes.
     pub(super) len: usize,
     /// Bytes of its frame and of the client's identities, which other servers get with it.
+    pub(super) bytes: usize,
+    /// Its [weight](crate::effort::weight).
     pub(super) weight: usize,
     /// Length of its path among the kept ones, in bytes.
     pub(super) path: u16,
@@ -56,6 +58,8 @@ pub(super) struct Unanswered {
     bytes: usize,
     /// Bytes of those that the node has, and of the identities.
     submitted_bytes: usize,
+    /// Weight of those that the node has.
+    weight: usize,
     /// Expected bytes of the answers to the reads among them.
     expected: usize,
     /// Longest frame submitted since the queue was last empty, in bytes.
@@ -81,6 +85,10 @@ impl Unanswered {
     /// Bytes of the requests that the node has, and of the identities that other servers get with them.
     pub(super) fn submitted_bytes(&self) -> usize {
         self.submitted_bytes
+    }
+
+    pub(super) fn weight(&self) -> usize {
+        self.weight
     }
 
     pub(super) fn expected(&self) -> usize {
@@ -112,8 +120,9 @@ impl Unanswered {
         self.submitted += 1;
         self.confirmations += usize::from(request.confirms);
         self.confirms_from = request.confirms.then_some(request.received);
-        self.bytes += request.weight;
-        self.submitted_bytes += request.weight;
+        self.bytes += request.bytes;
+        self.submitted_bytes += request.bytes;
+        self.weight += request.weight;
         self.longest = self.longest.max(request.len);
         self.requests.push_back(Request::Submitted(request));
     }
@@ -162,8 +171,9 @@ impl Unanswered {
             return None;
         };
         self.submitted -= 1;
-        self.bytes -= request.weight;
-        self.submitted_bytes -= request.weight;
+        self.bytes -= request.bytes;
+        self.submitted_bytes -= request.bytes;
+        self.weight -= request.weight;
         if request.confirms {
             self.confirmations -= 1;
         }

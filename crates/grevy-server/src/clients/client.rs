@@ -61,6 +61,8 @@ pub struct Client {
     is_in_line: AtomicBool,
     /// Whether its next request waits for room for a long answer.
     waits_for_room: AtomicBool,
+    /// Whether its task waits in its worker's line of busy connections.
+    awaits_turn: AtomicBool,
     /// The number of the thread that serves the connection.
     worker: u16,
     /// The protocol that its port expects.
@@ -78,7 +80,7 @@ pub struct Wire {
     sent: usize,
     /// Memory taken up because the client does not read, or has sent only a part of a request.
     pub held: Held,
-    /// Bytes of its requests under way, as counted for all clients.
+    /// Weighted bytes of its requests under way, as counted for all clients; see [`Intake`].
     pub under_way: usize,
     /// Bytes of its next write, if that waits in line or has room reserved; see [`Intake`].
     next_write: usize,
@@ -130,8 +132,12 @@ impl Wire {
 
     /// Whether there is something to send.
     pub fn has_output(&mut self) -> bool {
-        self.conn.output().len() > self.sent
-            || self.tls.as_ref().is_some_and(|tls| tls.has_output())
+        self.unsent() > 0 || self.tls.as_ref().is_some_and(|tls| tls.has_output())
+    }
+
+    /// Bytes of the connection's output that are not sent or encrypted yet.
+    fn unsent(&mut self) -> usize {
+        self.conn.output().len().saturating_sub(self.sent)
     }
 
     /// Counts the bytes of its requests under way. A closing connection has forgotten them, and nobody
@@ -139,8 +145,15 @@ impl Wire {
     pub fn count_under_way(&mut self, intake: &Intake) {
         match self.is_over || self.conn.closing().is_some() {
             true => intake.end(&mut self.under_way),
-            false => intake.count(&mut self.under_way, self.conn.bytes_under_way()),
+            false => {
+                let bytes = self.weigh_under_way(intake);
+                intake.count(&mut self.under_way, bytes);
+            }
         }
+    }
+
+    fn weigh_under_way(&self, intake: &Intake) -> usize {
+        intake.weigh(self.conn.weight_under_way(), self.conn.bytes_under_way())
     }
 
     /// Whether so much output waits that no more should be added while memory is short.

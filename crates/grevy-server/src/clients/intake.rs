@@ -1,40 +1,71 @@
 //! Limits the writes that all clients together have under way.
 //!
-//! A write takes up memory until a quorum of servers has it, also in the queue to each other server.
-//! If such a queue grows too long, the other server counts as lost. When the network or the disks
-//! are slower than the clients, long requests therefore wait in line, and are let in as others are
-//! answered. Short ones never wait.
+//! Each write waits for all that were accepted before it. It also takes up memory until a quorum of servers has it.
+//! A server counts as lost if the queue to it grows too long. When clients send more than the ensemble gets done,
+//! those with much under way therefore wait in line. Clients with a few short writes never wait.
 //!
-//! Nobody overtakes those in line. Whoever is let in has room reserved for one request.
+//! All bytes here are [weighted](grevy_node::effort::weight) by the time that they take. Only smaller requests overtake
+//! those in line. A connection that is let in has room reserved for one request.
 
+use super::fair_line::FairLine;
 use grevy_node::ClientId;
 use grevy_proto::Zxid;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
-/// Bytes under way from which on other long requests wait. Seven servers that are all at this limit
-/// still leave each queue between servers shorter than it may be.
+/// Bytes under way from which on busy connections wait: 2 MiB of data, or 4,000 short writes. Seven servers that
+/// are all at this limit with long writes still leave each queue between servers shorter than it may be.
 const LIMIT: usize = 32 << 20;
-/// Fewer bytes of one connection are not counted and do not wait.
-const SMALL: usize = 16 << 10;
+/// Fewer bytes of one connection are not counted and do not wait: 15 KB of data, or 30 short writes.
+const SMALL: usize = 256 << 10;
 /// Least change of a connection's bytes that is counted, because all threads share the counter.
 const STEP: usize = SMALL / 4;
+/// Time of a sync for each further multiple of the limit. Others wait for a slow disk anyway, and small batches would
+/// waste it.
+const SLOW_SYNC: Duration = Duration::from_millis(12);
+/// Largest multiple of the limit on a slow disk.
+const SLOWEST: usize = 16;
 
 /// The requests under way, and those that wait.
 #[derive(Debug, Default)]
 pub struct Intake {
     bytes: AtomicUsize,
     /// Connections that wait, each with the bytes of its next request.
-    line: Mutex<VecDeque<(ClientId, usize)>>,
+    line: Mutex<FairLine<(ClientId, usize)>>,
     /// Length of the line.
     waiting: AtomicUsize,
     /// Bytes of connections that have ended, oldest first. Each with the last transaction that was
     /// decided by then, once that is known.
     ended: Mutex<VecDeque<(Option<Zxid>, usize)>>,
+    /// Time of the last sync, in [`SLOW_SYNC`].
+    last_sync: AtomicUsize,
+    /// Time of the quicker one of the last two syncs, in [`SLOW_SYNC`].
+    slowness: AtomicUsize,
 }
 
 impl Intake {
+    /// Notes how long a sync of the log took. A single slow one changes nothing.
+    pub fn synced(&self, took: Duration) {
+        let slowness = (took.div_duration_f32(SLOW_SYNC) as usize).min(SLOWEST);
+        // Only the log's thread writes these, and spares the others' caches.
+        let before = self.last_sync.load(Ordering::Relaxed);
+        if slowness > 0 || before > 0 {
+            self.last_sync.store(slowness, Ordering::Relaxed);
+            self.slowness.store(slowness.min(before), Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the bytes to count for writes with this weight: fewer on a slow disk, but at least their own `bytes`.
+    #[inline]
+    pub fn weigh(&self, weight: usize, bytes: usize) -> usize {
+        match self.slowness.load(Ordering::Relaxed) {
+            0 => weight,
+            slowness => bytes.max(weight / slowness),
+        }
+    }
+
     /// Bytes of requests under way, without those of connections that have few. Includes reserved room.
     pub fn bytes(&self) -> usize {
         self.bytes.load(Ordering::SeqCst)
@@ -103,13 +134,13 @@ impl Intake {
     /// waits and there is room by now.
     pub fn wait(&self, id: ClientId, bytes: usize) -> bool {
         let mut line = self.line.lock();
-        line.push_back((id, bytes));
-        self.waiting.store(line.len(), Ordering::SeqCst);
+        self.waiting.store(line.len() + 1, Ordering::SeqCst);
         // If requests are answered from now on, their thread sees the line.
-        let waits = line.len() > 1 || self.bytes() >= LIMIT;
-        if !waits {
-            line.pop_back();
-            self.waiting.store(line.len(), Ordering::SeqCst);
+        let waits = !line.is_empty() || self.bytes() >= LIMIT;
+        match waits {
+            // A connection that is let in goes on with as many requests as need not wait.
+            true => line.push((id, bytes), bytes + SMALL),
+            false => self.waiting.store(0, Ordering::SeqCst),
         }
         waits
     }
@@ -123,7 +154,7 @@ impl Intake {
         }
         let mut line = self.line.lock();
         while self.bytes() < LIMIT
-            && let Some((id, bytes)) = line.pop_front()
+            && let Some((id, bytes)) = line.pop()
         {
             self.reserve(bytes);
             next.push((id, bytes));
@@ -160,6 +191,29 @@ mod tests {
         intake.give_back(half);
         assert_eq!((intake.bytes(), intake.let_in()), (0, vec![]));
         assert!(!intake.wait(ClientId(4), LIMIT), "there is room by now");
+    }
+
+    #[test]
+    fn writes_count_less_while_syncs_are_slow_but_never_less_than_their_bytes() {
+        let intake = Intake::default();
+        let counted = [1, 900, 50, 50, 900, 900, 1].map(|ms| {
+            intake.synced(Duration::from_millis(ms));
+            [10, 500].map(|bytes| intake.weigh(1600, bytes))
+        });
+        let (fast, slow) = ([1600, 1600], [400, 500]);
+        assert_eq!(counted, [fast, fast, slow, slow, slow, [100, 500], fast]);
+    }
+
+    #[test]
+    fn a_smaller_write_is_let_in_before_larger_ones() {
+        let intake = Intake::default();
+        intake.reserve(LIMIT);
+        for (id, bytes) in [(1, LIMIT), (2, LIMIT), (3, 2 * SMALL)] {
+            assert!(intake.wait(ClientId(id), bytes));
+        }
+        intake.give_back(LIMIT);
+        let expected = [(ClientId(3), 2 * SMALL), (ClientId(1), LIMIT)];
+        assert_eq!(intake.let_in(), expected);
     }
 
     #[test]

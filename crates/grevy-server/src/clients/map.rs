@@ -159,14 +159,14 @@ impl ClientMap {
 
     /// Lets connections go on whose writes have waited in line, as far as there is room.
     pub fn let_in(&self) {
-        let next = self.intake.let_in();
-        if next.is_empty() {
-            return;
-        }
-        let map = self.map.read();
-        for (id, bytes) in next {
-            if !map.get(&id).is_some_and(|client| client.let_in()) {
-                self.intake.give_back(bytes);
+        // The room for connections that have gone goes to the next ones.
+        let mut is_room_left = true;
+        while std::mem::take(&mut is_room_left) {
+            for (id, bytes) in self.intake.let_in() {
+                if !self.get(id).is_some_and(|client| client.let_in()) {
+                    self.intake.give_back(bytes);
+                    is_room_left = true;
+                }
             }
         }
     }

@@ -3,9 +3,11 @@
 pub mod address;
 pub mod answering;
 pub mod backlog;
+mod busy;
 pub mod client;
 pub mod deadlines;
 pub mod dispatch;
+mod fair_line;
 pub mod farewells;
 pub mod intake;
 pub mod left_flags;

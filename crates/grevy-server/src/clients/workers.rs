@@ -3,8 +3,8 @@
 
 use crate::clients::client::{Protocol, Serve};
 use crate::clients::dispatch::send_all;
-use crate::clients::rush;
 use crate::clients::shared::Shared;
+use crate::clients::{busy, rush};
 use crate::peers::quorum::outbox;
 use grevy_proto::Id;
 use std::io;
@@ -60,6 +60,7 @@ impl Workers {
                 .name(format!("worker-{number}"))
                 .spawn(move || {
                     runtime.spawn(outbox::keep_sending());
+                    runtime.spawn(busy::keep_serving());
                     runtime.spawn(take_over(shared, number, accepted));
                     runtime.spawn(send_all(replies));
                     runtime.spawn(send_all(events));

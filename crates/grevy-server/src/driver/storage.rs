@@ -8,12 +8,17 @@ use grevy_node::{CloseReason, View};
 use grevy_proto::{Epoch, Zxid};
 use grevy_zab::{LinkId, LogEntry, Origin};
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tracing::error;
 
 impl Reports for Driver {
     fn log_synced(&self, last: Zxid) {
         let now = self.clock.now();
         self.with_node(|node, _| node.log_synced(now, last));
+    }
+
+    fn sync_took(&self, time: Duration) {
+        self.clients.intake.synced(time);
     }
 
     fn epochs_saved(&self, accepted: Epoch, current: Epoch) {

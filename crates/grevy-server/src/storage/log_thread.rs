@@ -352,6 +352,7 @@ fn commit(shared: &Arc<Shared>, log: &mut Log, unsynced: Option<Unsynced>) -> Re
             took.as_millis()
         );
     }
+    shared.node.sync_took(took);
     shared.node.log_synced(last);
     Ok(())
 }

@@ -21,11 +21,14 @@ pub mod snapshot_thread;
 use grevy_node::missed::Found;
 use grevy_proto::{Epoch, Zxid};
 use grevy_zab::{LinkId, LogEntry, Origin};
+use std::time::Duration;
 
 /// Takes the reports of the threads that read and write files.
 pub trait Reports: Send + Sync {
     /// The log is durable up to `last`.
     fn log_synced(&self, last: Zxid);
+    /// A sync of the log has taken this long.
+    fn sync_took(&self, _time: Duration) {}
     /// The epochs are durable.
     fn epochs_saved(&self, accepted: Epoch, current: Epoch);
     /// All transactions above `to` are gone from the log.

@@ -3,6 +3,7 @@
 use crate::client::{Client, request_frame};
 use crate::stuck_disk::{Gate, Gated};
 use crate::test_server::TestServer;
+use grevy_node::effort;
 use grevy_proto::multi::{MultiOp, encode_multi};
 use grevy_proto::reply::ReplyHeader;
 use grevy_proto::request::SetData;
@@ -79,11 +80,25 @@ fn log_holds_entries_as_long_as_jute_maxbuffer_allows() {
 /// Otherwise, what waits for the disks of other servers could cut these off.
 #[test]
 fn long_writes_wait_while_many_are_under_way() {
-    check_intake(
-        "intake",
-        true,
-        &Client::set_frame("/a", &vec![7; 1_000_000]),
-    );
+    let set = Client::set_frame("/a", &vec![7; 1_000_000]);
+    // Three exceed 2 MiB.
+    check_intake("intake", true, &set, 3);
+}
+
+/// Otherwise, each write of other clients would wait for all of these.
+#[test]
+fn few_multis_of_a_thousand_parts_are_under_way_at_once() {
+    let set = |_| {
+        MultiOp::SetData(SetData {
+            path: "/a".into(),
+            data: Some(&[7; 20]),
+            version: -1,
+        })
+    };
+    let sets: Vec<_> = (0..1000).map(set).collect();
+    let multi = request_frame(Xid(1), OpCode::Multi, |out| encode_multi(&sets, out));
+    // 13 exceed 512 KiB.
+    check_intake("intake-parts", true, &multi, 13);
 }
 
 /// Another thread decides these, and not all at once.
@@ -96,12 +111,15 @@ fn long_multis_wait_while_many_are_under_way() {
     });
     let multi = |out: &mut Vec<u8>| encode_multi(&[set], out);
     let multi = request_frame(Xid(1), OpCode::Multi, multi);
-    check_intake("intake-multi", false, &multi);
+    // 34 exceed 32 MiB.
+    check_intake("intake-multi", false, &multi, 34);
 }
 
-/// Has 40 clients make a write of a megabyte each, while the disk hangs. `at_once`: all that do not
+/// Has 40 clients make a write each, while the disk hangs. There is `room` for so many. `at_once`: all that do not
 /// wait in line are decided at once.
-fn check_intake(name: &str, at_once: bool, write: &[u8]) {
+fn check_intake(name: &str, at_once: bool, write: &[u8], room: usize) {
+    let op = OpCode::from_wire(write[11].into()).expect("an operation");
+    let weight = effort::weight(op, &write[12..], 0);
     drop(TestServer::new(name, ""));
     let file = format!("server-{name}/zoo.cfg");
     let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(file);
@@ -114,11 +132,10 @@ fn check_intake(name: &str, at_once: bool, write: &[u8]) {
     for (sent, client) in (1..).zip(&mut clients) {
         client.stream.write_all(write).expect("the server takes it");
         // Two workers could each let the last write in that has room.
-        let is_counted = || intake.bytes() / 1_000_000 + intake.waiting() >= sent;
+        let is_counted = || intake.bytes() / weight + intake.waiting() >= sent;
         server.wait_until(is_counted, "the write is counted");
     }
-    // 34 writes exceed 32 MiB.
-    server.wait_until(|| intake.waiting() == 6, "the others wait");
+    server.wait_until(|| intake.waiting() == 40 - room, "the others wait");
     // Nor may they be taken for clients that do not read.
     let backlog = &server.parts.serving.backlog;
     let is_nobody_to_blame = || !at_once || backlog.used().0 == 0;
@@ -127,7 +144,7 @@ fn check_intake(name: &str, at_once: bool, write: &[u8]) {
     // One that leaves keeps no room.
     clients.pop();
     gate.set(false);
-    assert_eq!(under_way / 1_000_000, 34);
+    assert_eq!(under_way / weight, room);
     for client in &mut clients {
         let answer = client.receive();
         let reply = ReplyHeader::decode(&mut Reader::new(&answer)).expect("a reply");

@@ -9,7 +9,7 @@ use grevy_node::connection::notebook::Note;
 use grevy_node::connection::{CloseReason, Connect};
 use grevy_node::dialect::SpokenDialect;
 use grevy_node::missed::Ask;
-use grevy_node::{Action, Connection, Request, Time, View};
+use grevy_node::{Action, Connection, Request, Time, View, effort};
 use grevy_proto::{OpCode, Reader, SessionId};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -225,8 +225,13 @@ impl<'b> Frames<'_, 'b> {
     /// for memory join its line.
     fn obstacle(&mut self, op: OpCode, frame: &[u8]) -> Option<Next> {
         let client = self.client;
+        let weight = || {
+            let record = frame.get(HEADER..).unwrap_or_default();
+            let intake = &client.shared.clients.intake;
+            intake.weigh(effort::weight(op, record, 0), record.len())
+        };
         if op.is_change() {
-            if !self.is_apart && client.joins_line(self.wire, frame.len()) {
+            if !self.is_apart && client.joins_line(self.wire, weight()) {
                 return Some(Next::Ready);
             }
         } else if op.shows_znodes()
@@ -251,7 +256,7 @@ impl<'b> Frames<'_, 'b> {
         if !is_write {
             return Some(Next::LongRead);
         }
-        client.reserve(self.wire, frame.len());
+        client.reserve(self.wire, weight());
         Some(Next::LongWrite)
     }
 

@@ -1,4 +1,4 @@
-//! A client's part in the server's limits on memory: the line for long writes ([intake]), and the
+//! A client's part in the server's limits on memory: the line for writes ([intake]), and the
 //! line for long answers and the share of unread output ([backlog]).
 //!
 //! [intake]: crate::clients::intake
@@ -17,7 +17,7 @@ impl Client {
         self.is_in_line.load(Ordering::Acquire)
     }
 
-    /// Whether the next request waits in one of the lines: for long writes, or for long answers.
+    /// Whether the next request waits in one of the lines: for writes, or for long answers.
     pub(super) fn is_held_back(&self) -> bool {
         self.is_in_line() || self.waits_for_room.load(Ordering::Acquire)
     }
@@ -64,7 +64,7 @@ impl Client {
             return self.is_in_line();
         }
         let intake = &self.shared.clients.intake;
-        if !intake.is_full_for(wire.conn.bytes_under_way() + bytes) {
+        if !intake.is_full_for(wire.weigh_under_way(intake) + bytes) {
             return false;
         }
         // Begins first, because it may end at any moment.
@@ -139,7 +139,9 @@ impl Client {
         let now = self.shared.clock.time();
         let is_served_late = || match has_output {
             true => self.takes_more(),
-            false => wire.parked || self.has_unreceived(),
+            false => {
+                wire.parked || self.awaits_turn.load(Ordering::Relaxed) || self.has_unreceived()
+            }
         };
         let is_too_much = wire.held.is_too_much(backlog, now, is_served_late);
         if is_too_much && !(has_output && self.look_at_socket(wire)) {

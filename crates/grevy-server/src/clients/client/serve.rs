@@ -2,6 +2,7 @@
 
 use super::frames::{CONNECT_LIMIT, Next, takes_frames};
 use super::{Client, Protocol, Sent, Wire, replies};
+use crate::clients::busy::Busyness;
 use crate::clients::rush;
 use crate::clients::shared::Shared;
 use crate::clients::word::{Parsed, Word};
@@ -51,6 +52,7 @@ pub struct Serve {
     next: Next,
     /// Whether the unhandled bytes were handed over to the thread for long requests.
     pub(super) is_away: bool,
+    busyness: Busyness,
 }
 
 /// With the runtime's own data, the task takes exactly 128 bytes. One more byte would double that.
@@ -104,6 +106,7 @@ impl Serve {
             pauses: AtomicU8::new(0),
             is_in_line: AtomicBool::new(false),
             waits_for_room: AtomicBool::new(false),
+            awaits_turn: AtomicBool::new(false),
             received: AtomicU64::new(now.time.0),
             is_receiving: AtomicBool::new(false),
             worker,
@@ -118,7 +121,24 @@ impl Serve {
             is_ending: false,
             next: Next::Ready,
             is_away: false,
+            busyness: Busyness::default(),
         })
+    }
+
+    /// Serves the connection when its turn has come. An aborted one frees its memory at once.
+    fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let client = &*self.client;
+        if client.aborted.load(Ordering::Relaxed) {
+            return Poll::Ready(Ok(()));
+        }
+        let turn = self.busyness.poll_turn(client.id, cx);
+        client
+            .awaits_turn
+            .store(turn.is_pending(), Ordering::Relaxed);
+        let before = ready!(turn);
+        let served = self.poll_serve(cx);
+        self.busyness.end_turn(before);
+        served
     }
 
     fn poll_serve(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -223,7 +243,10 @@ impl Serve {
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<bool>> {
         loop {
             let mut wire = self.client.wire();
+            let unsent = wire.unsent();
             let sent = self.client.send(&mut wire)?;
+            self.busyness
+                .transferred(unsent.saturating_sub(wire.unsent()));
             let reason = wire.conn.closing().cloned();
             if sent == Sent::Some {
                 // Room for an answer is not kept until this client reads.
@@ -298,6 +321,7 @@ impl Serve {
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         READ.with_borrow_mut(|buffer| {
             let received = ready!(self.client.poll_receive(cx, buffer))?;
+            self.busyness.transferred(received);
             let bytes = &buffer[..received];
             if bytes.is_empty() {
                 if self.state != State::Draining {
@@ -361,6 +385,7 @@ impl Serve {
         let asked = self.client.handle_frames(bytes, now, false);
         let handled = asked.handled;
         self.next = asked.next;
+        self.busyness.handled(handled, asked.requests.len());
         rush::note(self.client.id, now, !asked.requests.is_empty());
         self.client.pass_on(asked, now, false);
         Ok(handled)
@@ -417,7 +442,7 @@ impl Future for Serve {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         self.client.waker.register(cx.waker());
-        match self.poll_serve(cx) {
+        match self.poll_turn(cx) {
             Poll::Pending => Poll::Pending,
             Poll::Ready(result) => {
                 if let Err(error) = result {
