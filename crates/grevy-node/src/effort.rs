@@ -23,7 +23,8 @@ const PART: usize = 48;
 const WRITE: usize = 6 << 10;
 
 /// Returns a request's share of all that a server has under way: at least its bytes, with `more` that go with the
-/// record. Writes weigh more, by the time that later ones wait for them. Long writes do not, because they take turns.
+/// record. Writes weigh more, by the time that later ones wait for them. Long writes take turns, and weigh
+/// only their bytes or [`VERY_LONG`].
 #[inline]
 pub fn weight(op: OpCode, record: &[u8], more: usize) -> usize {
     let bytes = record.len() + more;

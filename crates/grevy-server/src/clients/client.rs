@@ -82,7 +82,7 @@ pub struct Wire {
     pub held: Held,
     /// Weighted bytes of its requests under way, as counted for all clients; see [`Intake`].
     pub under_way: usize,
-    /// Bytes of its next write, if that waits in line or has room reserved; see [`Intake`].
+    /// Weighted bytes of its next write, if that waits in line or has room reserved; see [`Intake`].
     next_write: usize,
     /// Bytes that are reserved for its next answer, which has waited for room.
     room: usize,

@@ -18,8 +18,10 @@ use std::time::Duration;
 /// Bytes under way from which on busy connections wait: 2 MiB of data, or 4,000 short writes. Seven servers that
 /// are all at this limit with long writes still leave each queue between servers shorter than it may be.
 const LIMIT: usize = 32 << 20;
-/// Fewer bytes of one connection are not counted and do not wait: 15 KB of data, or 30 short writes.
+/// Fewer bytes of one connection are not counted and do not wait: 15 KB of data, 4 KB of multis, or 30 short writes.
 const SMALL: usize = 256 << 10;
+/// Requests with this many bytes or more have the same place in line, so that none waits for many rounds of others.
+const LAST: usize = 4 * SMALL;
 /// Least change of a connection's bytes that is counted, because all threads share the counter.
 const STEP: usize = SMALL / 4;
 /// Time of a sync for each further multiple of the limit. Others wait for a slow disk anyway, and small batches would
@@ -58,11 +60,12 @@ impl Intake {
     }
 
     /// Returns the bytes to count for writes with this weight: fewer on a slow disk, but at least their own `bytes`.
+    /// No further writes pass uncounted on such a disk.
     #[inline]
     pub fn weigh(&self, weight: usize, bytes: usize) -> usize {
         match self.slowness.load(Ordering::Relaxed) {
             0 => weight,
-            slowness => bytes.max(weight / slowness),
+            slowness => bytes.max(weight / slowness).max(weight.min(SMALL + 1)),
         }
     }
 
@@ -139,7 +142,7 @@ impl Intake {
         let waits = !line.is_empty() || self.bytes() >= LIMIT;
         match waits {
             // A connection that is let in goes on with as many requests as need not wait.
-            true => line.push((id, bytes), bytes + SMALL),
+            true => line.push((id, bytes), bytes.min(LAST) + SMALL),
             false => self.waiting.store(0, Ordering::SeqCst),
         }
         waits
@@ -198,10 +201,31 @@ mod tests {
         let intake = Intake::default();
         let counted = [1, 900, 50, 50, 900, 900, 1].map(|ms| {
             intake.synced(Duration::from_millis(ms));
-            [10, 500].map(|bytes| intake.weigh(1600, bytes))
+            [1, 5].map(|bytes| intake.weigh(32 * SMALL, bytes * SMALL) / SMALL)
         });
-        let (fast, slow) = ([1600, 1600], [400, 500]);
-        assert_eq!(counted, [fast, fast, slow, slow, slow, [100, 500], fast]);
+        let (fast, slow) = ([32, 32], [8, 8]);
+        assert_eq!(counted, [fast, fast, slow, slow, slow, [2, 5], fast]);
+    }
+
+    #[test]
+    fn a_slow_disk_lets_no_larger_writes_pass_a_full_line() {
+        let intake = Intake::default();
+        intake.reserve(LIMIT);
+        for _ in 0..2 {
+            intake.synced(Duration::from_secs(1));
+        }
+        let waits = |bytes| intake.is_full_for(intake.weigh(16 * bytes, bytes));
+        assert_eq!([10_000, 20_000].map(waits), [false, true]);
+    }
+
+    #[test]
+    fn large_writes_keep_their_order_whatever_they_weigh() {
+        let intake = Intake::default();
+        intake.reserve(LIMIT);
+        let writes = [(ClientId(1), 16 << 20), (ClientId(2), 1 << 20)];
+        assert!(writes.iter().all(|&(id, bytes)| intake.wait(id, bytes)));
+        intake.give_back(LIMIT);
+        assert_eq!(intake.let_in(), writes);
     }
 
     #[test]
@@ -237,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_overtakes_those_who_wait_or_have_just_been_let_in() {
+    fn no_equal_write_overtakes_those_who_wait_or_have_just_been_let_in() {
         let intake = Intake::default();
         let mut bulk = 0;
         intake.count(&mut bulk, LIMIT);

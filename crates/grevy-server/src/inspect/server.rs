@@ -16,7 +16,7 @@ pub struct ServerReport {
     pub stats: Snapshot,
     /// Open client connections.
     pub connections: usize,
-    /// Requests that were accepted and are not answered yet.
+    /// Requests that are not answered yet: accepted ones, and one for each connection that waits in line.
     pub outstanding: usize,
     /// The last transaction that was applied.
     pub zxid: Zxid,
@@ -39,7 +39,7 @@ pub fn report(parts: &Parts) -> ServerReport {
         mode,
         stats: parts.stats.snapshot(),
         connections: parts.serving.clients.len(),
-        outstanding,
+        outstanding: outstanding + parts.serving.clients.intake.waiting(),
         zxid,
         znodes,
         uptime_ms: parts.clock.time().millis(),

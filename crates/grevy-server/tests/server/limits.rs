@@ -129,6 +129,8 @@ fn check_intake(name: &str, at_once: bool, write: &[u8], room: usize) {
     clients[0].create("/a", b"", 0);
     gate.set(true);
     let intake = &server.parts.serving.clients.intake;
+    // The syncs so far may have been slow.
+    intake.synced(std::time::Duration::ZERO);
     for (sent, client) in (1..).zip(&mut clients) {
         client.stream.write_all(write).expect("the server takes it");
         // Two workers could each let the last write in that has room.
@@ -140,6 +142,8 @@ fn check_intake(name: &str, at_once: bool, write: &[u8], room: usize) {
     let backlog = &server.parts.serving.backlog;
     let is_nobody_to_blame = || !at_once || backlog.used().0 == 0;
     server.wait_until(is_nobody_to_blame, "nobody is to blame");
+    let are_all_told = || !at_once || server.word(b"srvr").contains("Outstanding: 40\n");
+    server.wait_until(are_all_told, "those in line count as outstanding");
     let under_way = intake.bytes();
     // One that leaves keeps no room.
     clients.pop();

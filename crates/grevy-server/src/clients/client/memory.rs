@@ -58,7 +58,7 @@ impl Client {
         has_waited
     }
 
-    /// Whether a write of so many bytes must wait in line. One that has waited passes.
+    /// Whether a write of so many weighted bytes must wait in line. One that has waited passes.
     pub(super) fn joins_line(&self, wire: &mut Wire, bytes: usize) -> bool {
         if wire.next_write > 0 {
             return self.is_in_line();
