@@ -91,6 +91,7 @@ impl Node {
         if !serves && !self.owes_snapshot() {
             return;
         }
+        let is_member = self.peer.is_member();
         let mut ahead = 0;
         let mut changes = 0;
         loop {
@@ -139,6 +140,9 @@ impl Node {
                     };
                     self.apply(now, committed, access, watches, clients);
                     self.turns.applied(now.time, &entry);
+                    if is_member {
+                        self.pace.count(now.time, &header, &entry);
+                    }
                     changes += TXN + len(&txn);
                     if !self.compare_digest(now, header.zxid, digest, access.tree()) {
                         return;
@@ -189,6 +193,7 @@ impl Node {
             self.give_turn(now, tree);
             self.follow_up(now);
         }
+        self.keep_pace(now);
         self.try_stop(now);
     }
 

@@ -21,6 +21,8 @@ const BYTE: usize = 16;
 const PART: usize = 48;
 /// Weight of a write without its bytes.
 const WRITE: usize = 6 << 10;
+/// Bytes of a transaction's header.
+const HEADER: usize = 32;
 
 /// Returns a request's share of all that a server has under way: at least its bytes, with `more` that go with the
 /// record. Writes weigh more, by the time that later ones wait for them. Long writes take turns, and weigh
@@ -31,8 +33,19 @@ pub fn weight(op: OpCode, record: &[u8], more: usize) -> usize {
     match of_record(op, record) {
         _ if !op.is_change() => bytes,
         LONG.. => bytes.max(VERY_LONG),
-        parts => WRITE + BYTE * bytes + PART * parts,
+        parts => by_time(bytes, parts),
     }
+}
+
+/// Returns the [`weight`] of a log entry by the time that it takes, even if it is long.
+pub(crate) fn cost(header: &TxnHeader, entry: &[u8]) -> usize {
+    let record = entry.get(HEADER..).unwrap_or_default();
+    let parts = OpCode::from_wire(header.op).map_or(0, |op| of_record(op, record));
+    by_time(record.len(), parts)
+}
+
+fn by_time(bytes: usize, parts: usize) -> usize {
+    WRITE + BYTE * bytes + PART * parts
 }
 
 /// Returns the effort for a request or a transaction with this record, in bytes of a multi that takes equally long.

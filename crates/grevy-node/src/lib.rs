@@ -31,6 +31,7 @@ mod local_sessions;
 pub mod missed;
 pub mod noted;
 mod output;
+mod pace;
 mod reaper;
 mod relaying;
 mod reply;

@@ -126,7 +126,9 @@ impl Node {
             }
             Packet::Revalidate { session, timeout } => {
                 self.peer.heard(now.time, link);
-                if from_learner && session == SessionId::NONE {
+                if from_learner && session == SessionId::NONE && timeout < 0 {
+                    self.progress_reported(now, link, timeout);
+                } else if from_learner && session == SessionId::NONE {
                     self.turn_message(now, tree, link, timeout);
                 } else if from_learner {
                     self.tally.revalidations += 1;

@@ -27,6 +27,7 @@ use crate::forwarding::SyncOf;
 use crate::local_sessions::LocalSessions;
 use crate::noted::Noted;
 use crate::output::{Output, Service};
+use crate::pace::Pace;
 use crate::read_only::ReadOnly;
 use crate::reaper::Reaper;
 use crate::relaying::Revalidations;
@@ -132,6 +133,7 @@ pub struct Node {
     pub(crate) read_only: ReadOnly,
     pub(crate) forwarding: Forwarding,
     pub(crate) turns: Turns,
+    pub(crate) pace: Pace,
     /// Syncs of this learner that the leader has answered, each with the zxid committed by then.
     pub(crate) answered_syncs: VecDeque<(Zxid, SyncOf)>,
     /// Clients that resume a session at this learner.
@@ -266,6 +268,7 @@ impl Node {
             read_only: ReadOnly::new(config.tick, now.time),
             forwarding: Forwarding::default(),
             turns: Turns::default(),
+            pace: Pace::default(),
             answered_syncs: VecDeque::new(),
             resuming: BTreeMap::new(),
             revalidations: Revalidations::default(),
@@ -442,6 +445,7 @@ impl Node {
             expiry.map(|at| at.max(self.next_expiry)),
             self.local.clock.next_deadline().filter(|_| serves),
             (self.service == Service::Paused).then(|| self.paused_since + self.patience()),
+            self.pace.next_beat(),
             self.read_only_due(),
             self.read_only.clock.next_deadline().filter(|_| reads),
         ];

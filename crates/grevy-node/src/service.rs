@@ -3,6 +3,7 @@
 use crate::forwarding::Forwarding;
 use crate::node::{ForLearners, Node, Queued};
 use crate::output::{Output, Service};
+use crate::pace::Pace;
 use crate::time::Now;
 use crate::turns::Turns;
 use core::sync::atomic::Ordering;
@@ -45,6 +46,7 @@ impl Node {
         self.answered_syncs.clear();
         self.revalidations.clear();
         self.turns = Turns::default();
+        self.pace = Pace::default();
         self.snapshot_for_learners = ForLearners::No;
         self.syncs = 0;
         for queued in &mut self.queue {

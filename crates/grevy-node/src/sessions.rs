@@ -366,6 +366,7 @@ impl Node {
         }
         self.peer.handle_timeout(now.time);
         self.follow_up(now);
+        self.keep_pace(now);
         if self.service == Service::Paused && now.time >= self.paused_since + self.patience() {
             self.close_service();
         }

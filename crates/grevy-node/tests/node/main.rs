@@ -17,6 +17,7 @@ mod looking_back;
 mod moved;
 mod observer_master;
 mod order;
+mod pace;
 mod read_only;
 mod reaping;
 mod reconfiguration;

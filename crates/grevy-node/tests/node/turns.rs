@@ -11,10 +11,10 @@ use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Index of the observer.
-const OBSERVER: usize = 3;
+pub const OBSERVER: usize = 3;
 
 /// Starts three voters and an observer. Returns the leader and the followers.
-fn started(prepare: impl FnOnce(&mut Cluster)) -> (Cluster, [usize; 3]) {
+pub fn started(prepare: impl FnOnce(&mut Cluster)) -> (Cluster, [usize; 3]) {
     let mut cluster = Cluster::new(3, 1, 1);
     prepare(&mut cluster);
     cluster.start_all();
@@ -23,7 +23,7 @@ fn started(prepare: impl FnOnce(&mut Cluster)) -> (Cluster, [usize; 3]) {
     (cluster, [0, 1, 2].map(|step| (leader + step) % 3))
 }
 
-fn open(cluster: &mut Cluster, at: usize) -> ClientId {
+pub fn open(cluster: &mut Cluster, at: usize) -> ClientId {
     let client = cluster.connect(at);
     cluster.run_until("a session", PATIENCE, |c| c.session(at, client).is_some());
     client
@@ -42,7 +42,7 @@ fn send_very_long_write(cluster: &mut Cluster, at: usize, client: ClientId) {
 }
 
 /// Has all servers apply a very long write. Returns its client at server `at`.
-fn crowd(cluster: &mut Cluster, at: usize) -> ClientId {
+pub fn crowd(cluster: &mut Cluster, at: usize) -> ClientId {
     let client = open(cluster, at);
     send_very_long_write(cluster, at, client);
     cluster.finish_all();

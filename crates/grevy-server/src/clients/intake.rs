@@ -2,17 +2,19 @@
 //!
 //! Each write waits for all that were accepted before it. It also takes up memory until a quorum of servers has it.
 //! A server counts as lost if the queue to it grows too long. When clients send more than the ensemble gets done,
-//! those with much under way therefore wait in line. Clients with a few short writes never wait.
+//! those with much under way therefore wait in line. Clients with a few short writes never wait. While a follower
+//! lags behind, all busy clients join the line, which moves only [slowly](super::trickle).
 //!
 //! All bytes here are [weighted](grevy_node::effort::weight) by the time that they take. Only smaller requests overtake
 //! those in line. A connection that is let in has room reserved for one request.
 
 use super::fair_line::FairLine;
-use grevy_node::ClientId;
+use super::trickle::Trickle;
+use grevy_node::{ClientId, Time};
 use grevy_proto::Zxid;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 /// Bytes under way from which on busy connections wait: 2 MiB of data, or 4,000 short writes. Seven servers that
@@ -45,6 +47,10 @@ pub struct Intake {
     last_sync: AtomicUsize,
     /// Time of the quicker one of the last two syncs, in [`SLOW_SYNC`].
     slowness: AtomicUsize,
+    /// Whether all busy connections wait in line, because a follower lags behind.
+    is_slowed: AtomicBool,
+    /// The rate of the line meanwhile. Locked after the line.
+    trickle: Mutex<Trickle>,
 }
 
 impl Intake {
@@ -57,6 +63,24 @@ impl Intake {
             self.last_sync.store(slowness, Ordering::Relaxed);
             self.slowness.store(slowness.min(before), Ordering::Relaxed);
         }
+    }
+
+    /// Notes whether the ensemble waits for a follower at this time.
+    pub fn pace(&self, now: Time, is_slowed: bool) {
+        if is_slowed || self.is_slowed() {
+            self.is_slowed.store(is_slowed, Ordering::SeqCst);
+            self.trickle.lock().set(is_slowed.then_some(now));
+        }
+    }
+
+    /// Whether the ensemble waits for a follower.
+    pub fn is_slowed(&self) -> bool {
+        self.is_slowed.load(Ordering::SeqCst)
+    }
+
+    /// Whether no further busy connection may go on without joining the line.
+    fn is_full(&self) -> bool {
+        self.bytes() >= LIMIT || self.is_slowed()
     }
 
     /// Returns the bytes to count for writes with this weight: fewer on a slow disk, but at least their own `bytes`.
@@ -120,7 +144,7 @@ impl Intake {
 
     /// Whether a connection would have to wait that is about to have so many bytes under way.
     pub fn is_full_for(&self, bytes: usize) -> bool {
-        bytes > SMALL && (self.waiting() > 0 || self.bytes() >= LIMIT)
+        bytes > SMALL && (self.waiting() > 0 || self.is_full())
     }
 
     /// Reserves room for a request of so many bytes.
@@ -139,7 +163,7 @@ impl Intake {
         let mut line = self.line.lock();
         self.waiting.store(line.len() + 1, Ordering::SeqCst);
         // If requests are answered from now on, their thread sees the line.
-        let waits = !line.is_empty() || self.bytes() >= LIMIT;
+        let waits = !line.is_empty() || self.is_full();
         match waits {
             // A connection that is let in goes on with as many requests as need not wait.
             true => line.push((id, bytes), bytes.min(LAST) + SMALL),
@@ -156,9 +180,12 @@ impl Intake {
             return next;
         }
         let mut line = self.line.lock();
+        let mut trickle = self.trickle.lock();
         while self.bytes() < LIMIT
+            && trickle.has_room()
             && let Some((id, bytes)) = line.pop()
         {
+            trickle.pass(bytes + SMALL);
             self.reserve(bytes);
             next.push((id, bytes));
         }
@@ -216,6 +243,20 @@ mod tests {
         }
         let waits = |bytes| intake.is_full_for(intake.weigh(16 * bytes, bytes));
         assert_eq!([10_000, 20_000].map(waits), [false, true]);
+    }
+
+    #[test]
+    fn the_line_moves_slowly_while_a_follower_lags_and_short_writes_pass_it() {
+        let intake = Intake::default();
+        intake.pace(Time(0), true);
+        assert!(intake.is_full_for(SMALL + 1) && !intake.is_full_for(SMALL));
+        assert!((1..=5).all(|id| intake.wait(ClientId(id), LAST)));
+        let steps = [(0, true), (5, true), (15, true), (16, false)];
+        let passed = steps.map(|(millis, is_slowed)| {
+            intake.pace(Time(millis * 1000), is_slowed);
+            intake.let_in().len()
+        });
+        assert_eq!(passed, [1, 0, 1, 3]);
     }
 
     #[test]

@@ -18,6 +18,7 @@ pub mod port;
 pub mod refusals;
 mod rush;
 pub mod shared;
+mod trickle;
 mod unsent;
 pub mod word;
 pub mod workers;

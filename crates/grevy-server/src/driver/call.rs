@@ -131,6 +131,7 @@ impl Shell for Call<'_> {
             driver.metrics.note(&noted);
         }
         if driver.peers.is_some() {
+            intake.pace(now.time, node.slows_writers());
             driver.alarm.set(node.next_timeout());
             driver.ensemble.settled(node, now.time, &driver.metrics);
         }

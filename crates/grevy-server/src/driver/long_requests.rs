@@ -23,6 +23,8 @@ use std::time::{Duration, Instant};
 const BEAT: Duration = Duration::from_millis(1);
 /// After this time, a long write is decided in any case: there may be no leader, or many such writes.
 const PATIENCE: Duration = Duration::from_millis(500);
+/// Least time between two long writes while a follower lags behind.
+const SLOWED: Duration = Duration::from_millis(100);
 /// Reads that take less time keep no write waiting for long.
 const NOTICED: Duration = Duration::from_millis(2);
 /// Longest wait of reads for the writes that came during the last one.
@@ -166,7 +168,10 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
         };
         drop(queue);
         if is_write {
-            turn = Turn::default();
+            turn = Turn {
+                after: Some(Instant::now()),
+                ..Turn::default()
+            };
             work();
             if let Some(driver) = driver.upgrade() {
                 let now = driver.clock.now();
@@ -185,11 +190,17 @@ struct Turn {
     has_waited: bool,
     /// The last write that was decided when these were applied.
     behind: Option<Zxid>,
+    /// The start of the long write before it.
+    after: Option<Instant>,
 }
 
 impl Turn {
     /// Whether all writes are applied that should come before the one that came at `since`.
     fn has_come(&mut self, driver: &Driver, since: Instant) -> bool {
+        let is_early = self.after.is_some_and(|after| after.elapsed() < SLOWED);
+        if is_early && driver.clients.intake.is_slowed() {
+            return false;
+        }
         if since.elapsed() > PATIENCE {
             return true;
         }

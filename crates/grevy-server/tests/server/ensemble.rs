@@ -87,7 +87,7 @@ impl Ensemble {
     }
 
     /// Starts a server with this disk.
-    fn start_on(&mut self, id: usize, disk: Arc<dyn Disk>) {
+    pub fn start_on(&mut self, id: usize, disk: Arc<dyn Disk>) {
         let file = self.directory.join(format!("{id}.cfg"));
         self.servers[id - 1] = Some(TestServer::start_on(&file, disk));
     }

@@ -16,6 +16,7 @@ mod member;
 mod monitoring;
 mod moving;
 mod own_address;
+mod pace;
 mod ports;
 mod purging;
 mod restore;

@@ -36,6 +36,13 @@ impl Leader {
         })
     }
 
+    /// The served learners that run Grevy. Only these take restores.
+    pub fn grevy_learners(&self) -> impl Iterator<Item = LinkId> {
+        let is_grevy =
+            |(link, progress): &(&LinkId, &Progress)| progress.restores && self.serves(**link);
+        self.links.iter().filter(is_grevy).map(|(link, _)| *link)
+    }
+
     /// Number of connected learners.
     pub fn link_count(&self) -> usize {
         self.links.len()

@@ -95,6 +95,14 @@ impl Peer {
         matches!(&self.role, Role::Leading(leader) if leader.serves(link))
     }
 
+    /// The learners that this leader serves, without ZooKeeper's own servers.
+    pub fn grevy_learners(&self) -> Vec<LinkId> {
+        match &self.role {
+            Role::Leading(leader) => leader.grevy_learners().collect(),
+            _ => Vec::new(),
+        }
+    }
+
     /// Whether this server belongs to an ensemble, and does not run alone.
     pub fn is_member(&self) -> bool {
         self.common.timing.tick > core::time::Duration::ZERO

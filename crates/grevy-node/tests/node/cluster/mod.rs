@@ -97,12 +97,18 @@ pub struct Cluster {
     applied: BTreeMap<Zxid, Vec<u8>>,
     pub commit_log: usize,
     pub limits: Limits,
+    /// `syncLimit`, in ticks.
+    pub sync_limit: u32,
     /// Whether reconfigurations are enabled.
     pub reconfig: bool,
     /// Whether learners are always sent a snapshot.
     pub always_snapshot: bool,
     /// Servers whose quorum ports nobody can reach.
     pub deaf: BTreeSet<usize>,
+    /// Servers whose disks get nothing done.
+    pub stuck: BTreeSet<usize>,
+    /// Servers that read no messages.
+    pub behind: BTreeSet<usize>,
     /// Servers that do not say that they know the dialect of ClickHouse Keeper, as Java servers.
     pub lacks_dialect: BTreeSet<usize>,
     /// Whether reads of new connections wait until the leader is confirmed.
@@ -170,9 +176,12 @@ impl Cluster {
                 seed,
                 ..Limits::default()
             },
+            sync_limit: 5,
             reconfig: false,
             always_snapshot: false,
             deaf: BTreeSet::new(),
+            stuck: BTreeSet::new(),
+            behind: BTreeSet::new(),
             lacks_dialect: BTreeSet::new(),
             confirm_reads: false,
             leaders_are_java: false,
@@ -233,7 +242,7 @@ impl Cluster {
             timing: Timing {
                 tick: TICK,
                 init: TICK * 10,
-                sync: TICK * 5,
+                sync: TICK * self.sync_limit,
                 connect: TICK * 10,
             },
             election: ElectionConfig {
@@ -326,6 +335,11 @@ impl Cluster {
     pub fn long_ends(&self, at: usize) -> usize {
         let run = self.servers[at].run.as_ref().unwrap();
         run.node.long_ends(&run.tree)
+    }
+
+    pub fn slows_writers(&self, at: usize) -> bool {
+        let run = self.servers[at].run.as_ref();
+        run.is_some_and(|run| run.node.slows_writers())
     }
 
     pub fn take_turn(&mut self, at: usize) -> bool {
@@ -673,14 +687,16 @@ impl Cluster {
             .channels
             .keys()
             .filter(|channel| match channel {
-                Channel::Election(_, to) | Channel::Link(to, _) => self.is_up(*to),
+                Channel::Election(_, to) | Channel::Link(to, _) => {
+                    self.is_up(*to) && !self.behind.contains(to)
+                }
             })
             .cloned()
             .collect();
         let disks: Vec<usize> = (0..self.len())
             .filter(|at| {
                 let run = self.servers[*at].run.as_ref();
-                run.is_some_and(|run| !run.orders.is_empty())
+                run.is_some_and(|run| !run.orders.is_empty()) && !self.stuck.contains(at)
             })
             .collect();
         let count = channels.len() + disks.len();

@@ -1,0 +1,210 @@
+//! The pace of busy writers while a follower lags behind the quorum.
+//!
+//! A quorum needs only its quickest members. Busy writers would leave a slower follower further and further behind,
+//! until it is disconnected with all its clients. So the leader and its learners slow these writers down for a moment.
+//! It does not wait for a follower that stands still or is far too slow.
+//!
+//! Followers report what they have applied. Their acknowledgements alone would not do: a follower whose syncs take
+//! long acknowledges late, and still keeps up.
+//!
+//! The pace only delays requests that no node has yet. No guarantee depends on it.
+
+use crate::effort;
+use crate::node::Node;
+use crate::time::{Now, Time};
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::format;
+use core::time::Duration;
+use grevy_proto::quorum::Packet;
+use grevy_proto::txn::TxnHeader;
+use grevy_proto::{ServerId, SessionId, Zxid};
+use grevy_zab::{LinkId, Part};
+
+/// A follower lags if it has not applied committed transactions of this [cost](effort::cost): 8 MiB of data, or
+/// 16,000 short writes.
+const WINDOW: u64 = 128 << 20;
+/// A follower also lags if its disk lacks this many bytes of committed transactions.
+const UNSYNCED: u64 = 24 << 20;
+/// Cost of the transactions between two marks.
+const STEP: u64 = WINDOW / 32;
+/// Nobody waits for a follower that lacks an older transaction.
+const PATIENCE: Duration = Duration::from_secs(4);
+/// Nobody waits for a follower whose last report is older.
+const SILENCE: Duration = Duration::from_millis(500);
+/// Interval in which the leader looks at its followers while one lags, and in which waiting writers may go on.
+const BEAT: Duration = Duration::from_millis(10);
+/// Time for which a server slows down after the leader has last asked for it.
+const LEASE: Duration = Duration::from_millis(25);
+/// Time of slowing down after which the log first tells of it.
+const NOTICED: Duration = Duration::from_secs(1);
+/// Time of slowing down between two further lines in the log.
+const REMINDER: Duration = Duration::from_secs(60);
+/// The session in the REVALIDATE with which a leader asks to slow down. Earlier versions ignore that packet.
+pub(crate) const SLOW_DOWN: SessionId = SessionId(-1);
+
+/// The pace at one server.
+#[derive(Debug, Default)]
+pub(crate) struct Pace {
+    /// Cost of all transactions that this server has applied.
+    total: u64,
+    /// Bytes of these transactions.
+    bytes: u64,
+    /// The total at the newest mark.
+    marked: u64,
+    /// Some of the recent transactions, oldest first.
+    marks: VecDeque<Mark>,
+    /// Whether there is a mark since the leader last looked at its followers, or the follower last reported.
+    has_new_mark: bool,
+    /// The newest mark that is too old.
+    given_up: Zxid,
+    /// The last report of each follower of this leader: its last applied transaction, and the time of arrival.
+    reports: BTreeMap<LinkId, (Zxid, Time)>,
+    /// The next beat, while this server slows down.
+    beat: Option<Time>,
+    /// The end of slowing down, unless the leader asks again.
+    until: Time,
+    /// Time for which this leader has slowed its ensemble down.
+    spent: Duration,
+    /// The next line in the log is due when `spent` exceeds this by [`NOTICED`].
+    told: Duration,
+}
+
+/// A transaction, with the time when it was applied and the sums up to it.
+#[derive(Debug, Clone, Copy)]
+struct Mark {
+    zxid: Zxid,
+    at: Time,
+    total: u64,
+    bytes: u64,
+}
+
+impl Pace {
+    /// The time of the next beat.
+    pub fn next_beat(&self) -> Option<Time> {
+        self.beat
+    }
+
+    /// Slows this server down for a moment.
+    pub fn slow_down(&mut self, now: Time) {
+        self.until = now + LEASE;
+        self.beat.get_or_insert(now + BEAT);
+    }
+
+    /// Counts a transaction that is applied.
+    pub fn count(&mut self, at: Time, header: &TxnHeader, entry: &[u8]) {
+        self.total += effort::cost(header, entry) as u64;
+        self.bytes += entry.len() as u64;
+        if self.total - self.marked < STEP {
+            return;
+        }
+        self.marked = self.total;
+        self.has_new_mark = true;
+        self.forget_old(at);
+        self.marks.push_back(Mark {
+            zxid: header.zxid,
+            at,
+            total: self.total,
+            bytes: self.bytes,
+        });
+    }
+
+    /// Forgets the marks and reports that nobody waits for any more.
+    fn forget_old(&mut self, now: Time) {
+        while let Some(old) = self.marks.front().filter(|mark| now - mark.at > PATIENCE) {
+            self.given_up = old.zxid;
+            self.marks.pop_front();
+        }
+        self.reports.retain(|_, (_, at)| now - *at <= SILENCE);
+    }
+
+    /// Whether the follower at this link lags, and can catch up soon. Its disk has all up to `synced`.
+    fn waits_for(&self, link: LinkId, synced: Zxid) -> bool {
+        let Some(&(applied, _)) = self.reports.get(&link) else {
+            return false;
+        };
+        let first_lacking = |zxid: Zxid| {
+            let first = self.marks.iter().find(|mark| mark.zxid > zxid);
+            first.filter(|_| zxid >= self.given_up)
+        };
+        first_lacking(applied).is_some_and(|mark| self.total - mark.total >= WINDOW)
+            || first_lacking(synced).is_some_and(|mark| self.bytes - mark.bytes >= UNSYNCED)
+    }
+}
+
+impl Node {
+    /// Whether busy writers should get little done for the moment, so that a follower catches up. Meanwhile,
+    /// [`Node::handle_timeout`] is due every few milliseconds.
+    pub fn slows_writers(&self) -> bool {
+        self.pace.beat.is_some()
+    }
+
+    /// Reports or looks at the followers after much was applied. Ends slowing down when its time is over.
+    pub(crate) fn keep_pace(&mut self, now: Now) {
+        let pace = &mut self.pace;
+        let is_beat = pace.beat.is_some_and(|beat| now.time >= beat);
+        if is_beat {
+            pace.beat = (now.time < pace.until).then_some(now.time + BEAT);
+        }
+        let has_new_mark = core::mem::take(&mut pace.has_new_mark);
+        if is_beat || has_new_mark && pace.beat.is_none() {
+            self.wait_for_followers(now);
+        }
+        if has_new_mark {
+            self.report_progress(now);
+        }
+    }
+
+    /// Tells a Grevy leader how far this follower is. The timeout of a REVALIDATE has room for half of the counter.
+    /// Earlier leaders would take the report for the end of a turn, so none is sent during one.
+    fn report_progress(&mut self, now: Now) {
+        let follows = matches!(self.peer.part(), Part::Following { .. });
+        if let Some(link) = self.peer.leader_link()
+            && follows
+            && !self.turns.has_asked()
+            && self.peer.confirms_syncs()
+        {
+            let timeout = !(self.applied().counter() / 2).cast_signed();
+            let session = SessionId::NONE;
+            self.peer
+                .send(link, Packet::Revalidate { session, timeout });
+            self.follow_up(now);
+        }
+    }
+
+    /// Handles a follower's report: a REVALIDATE without a session, with a negative timeout.
+    pub(crate) fn progress_reported(&mut self, now: Now, link: LinkId, timeout: i32) {
+        let applied = Zxid::new(self.peer.epoch(), (!timeout).cast_unsigned() * 2 + 1);
+        self.pace.reports.insert(link, (applied, now.time));
+    }
+
+    /// Slows this leader and its Grevy learners down if a follower lags.
+    fn wait_for_followers(&mut self, now: Now) {
+        let Some(follower) = self.lagging(now.time) else {
+            return;
+        };
+        self.pace.slow_down(now.time);
+        for link in self.peer.grevy_learners() {
+            let (session, valid) = (SLOW_DOWN, false);
+            self.peer.send(link, Packet::Revalidated { session, valid });
+        }
+        self.pace.spent += BEAT;
+        if self.pace.spent >= self.pace.told + NOTICED {
+            self.pace.told += REMINDER;
+            self.note(format!(
+                "server {} lags behind the quorum, so clients with many or large writes are slowed down \
+                 (for {} s so far); if that goes on, check its disk, processors and network",
+                follower.0,
+                self.pace.spent.as_secs()
+            ));
+        }
+        self.follow_up(now);
+    }
+
+    /// Returns a follower that lags, and can catch up soon.
+    fn lagging(&mut self, now: Time) -> Option<ServerId> {
+        self.pace.forget_old(now);
+        let mut learners = self.peer.learner_reports().into_iter();
+        let lagging = learners.find(|it| self.pace.waits_for(it.link, it.acked));
+        lagging?.server
+    }
+}
