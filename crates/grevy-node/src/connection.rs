@@ -14,7 +14,9 @@
 //! Only a holder of the tree's lock (shared to read, exclusive to apply) may touch a connection.
 //! Therefore an event always comes before the data that it announces.
 
+mod answers;
 mod dialect;
+mod handshake;
 mod identities;
 mod looking_back;
 pub mod notebook;
@@ -23,6 +25,7 @@ mod sasl;
 mod stats;
 mod unanswered;
 
+pub use handshake::Connect;
 pub use reason::CloseReason;
 pub use stats::ConnectionStats;
 
@@ -41,19 +44,13 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 use core::time::Duration;
-use grevy_proto::connect::{ConnectRequest, ConnectResponse};
-use grevy_proto::jute::frame;
 use grevy_proto::reply::{ReplyHeader, encode_reply};
 use grevy_proto::request::RequestHeader;
-use grevy_proto::{Decode, Encode, ErrorCode, Id, OpCode, Reader, SessionId, Xid, Zxid};
+use grevy_proto::{Decode, ErrorCode, Id, OpCode, Reader, SessionId, Xid, Zxid};
 use grevy_tree::Tree;
-use grevy_tree::watch::{LONG_PATH, WatcherId};
 use looking_back::LookingBack;
-use notebook::{Answered, Notebook};
+use notebook::Notebook;
 use unanswered::{Submitted, Unanswered, WaitingRead};
-
-/// Most bytes of long paths that one client may watch. No other paths are limited.
-const MAX_LONG_PATHS: usize = 16 << 20;
 
 /// Identifies one connection of a server for as long as anything may refer to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -94,28 +91,6 @@ pub enum Action<'f> {
     Later,
     /// Close the connection without sending anything, and log the reason.
     Close(CloseReason),
-}
-
-/// A client's request for a session.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Connect {
-    /// The connection that asks.
-    pub client: ClientId,
-    /// The session to resume, or [`SessionId::NONE`].
-    pub session: SessionId,
-    /// Whether the password belongs to that session.
-    pub password_matches: bool,
-    /// The negotiated timeout.
-    pub timeout: Duration,
-    /// Whether the client accepts a server without a leader.
-    pub read_only: bool,
-}
-
-impl Connect {
-    /// Whether the client asks for a new session.
-    pub(crate) fn is_new(&self) -> bool {
-        self.session == SessionId::NONE
-    }
 }
 
 #[derive(Debug)]
@@ -340,24 +315,6 @@ impl Connection {
         self.unanswered.begins_with_read()
     }
 
-    /// Answers reads that waited for room in the output, as long as there is any.
-    pub fn answer_waiting<W: Watches>(&mut self, view: View<'_, W>) {
-        while self.has_waiting_reads() && self.output.len() < view.config.output_high_water {
-            self.answer_first(view);
-        }
-    }
-
-    /// Answers the oldest request, if it is a read.
-    fn answer_first<W: Watches>(&mut self, view: View<'_, W>) {
-        let Some(read) = self.unanswered.pop_read() else {
-            return;
-        };
-        let mut reader = Reader::new(&read.frame);
-        if let Ok(header) = RequestHeader::decode(&mut reader) {
-            self.answer(header, reader, read.received, view);
-        }
-    }
-
     /// Reason why the connection is to be closed once the output is sent.
     pub fn closing(&self) -> Option<&CloseReason> {
         match &self.state {
@@ -385,39 +342,6 @@ impl Connection {
             State::Open(session) => self.handle_request(session, frame, view),
             State::Opening | State::Closing(_) => Action::None,
         }
-    }
-
-    fn handle_connect<W>(&mut self, frame: &[u8], view: View<'_, W>) -> Action<'static> {
-        let mut reader = Reader::new(frame);
-        let request = match ConnectRequest::decode(&mut reader) {
-            Ok(request) => request,
-            Err(error) => return Action::Close(CloseReason::BadConnectRequest(error)),
-        };
-        if request.is_for_keeper() {
-            return Action::Close(CloseReason::WideXids);
-        }
-        let last = view.tree.last_zxid();
-        if request.last_zxid_seen > last {
-            return Action::Close(CloseReason::ZxidAhead {
-                seen: request.last_zxid_seen,
-                last,
-            });
-        }
-        let asked = Duration::from_millis(u64::try_from(request.timeout).unwrap_or(0));
-        let timeout = asked
-            .max(view.config.min_session_timeout)
-            .min(view.config.max_session_timeout);
-        self.timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
-        self.read_only_byte = request.read_only.is_some();
-        self.state = State::Opening;
-        Action::Connect(Connect {
-            client: self.id,
-            session: request.session,
-            password_matches: request.password == Some(&request.session.password()),
-            timeout,
-            // Without a leader, nothing can be confirmed.
-            read_only: request.read_only == Some(true) && !self.confirms,
-        })
     }
 
     fn handle_request<'f, W: Watches>(
@@ -547,17 +471,6 @@ impl Connection {
         }
     }
 
-    /// Estimates the length of a read's answer in bytes, rather too high than too low.
-    pub fn expected_len<W>(&self, op: OpCode, reader: Reader<'_>, view: View<'_, W>) -> usize {
-        let own = self.unanswered.longest();
-        match self.speaks {
-            SpokenDialect::Keeper if op == OpCode::MultiRead || reads::dialect::is_read(op) => {
-                reads::dialect::expected_len(op, reader, own, view)
-            }
-            _ => reads::expected_len(op, reader, self.session, own, view),
-        }
-    }
-
     /// Whether a request can be handled while the tree has only a part of a transaction: it does not
     /// look at the tree now, or at nothing that the transaction has changed so far. A client that has
     /// got an event of the transaction gets no answer from the state before it (P3).
@@ -613,240 +526,6 @@ impl Connection {
             confirms: true,
         });
         Some(Request::confirmation(session, xid, self.ids.clone()))
-    }
-
-    /// Answers a request from the state in `view`.
-    fn answer<W: Watches>(
-        &mut self,
-        header: RequestHeader,
-        reader: Reader<'_>,
-        received: Time,
-        view: View<'_, W>,
-    ) {
-        let Some(op) = self.known(header.op).filter(|op| self.is_read(*op)) else {
-            // The Java server answers unknown operations with the zxid -1.
-            self.reply(header.xid, Zxid(-1), ErrorCode::Unimplemented);
-            self.close(CloseReason::UnknownOperation(header.op));
-            return;
-        };
-        self.answer_read(op, header.xid, reader, received, view);
-    }
-
-    fn answer_read<W: Watches>(
-        &mut self,
-        op: OpCode,
-        xid: Xid,
-        reader: Reader<'_>,
-        received: Time,
-        view: View<'_, W>,
-    ) {
-        let zxid = view.tree.last_zxid();
-        let xid = match op {
-            OpCode::Ping => Xid::PING,
-            _ => xid,
-        };
-        let (record, before) = (reader.rest(), self.output.len());
-        let mut caller = reads::Caller {
-            id: self.id,
-            session: self.session().unwrap_or(SessionId::NONE),
-            ids: &self.ids,
-            output: &mut self.output,
-            stats: &mut self.stats,
-            speaks: &mut self.speaks,
-            looked_at: 0,
-        };
-        let code = reads::answer(&mut caller, op, xid, reader, view);
-        self.limit_long_paths(record.len(), view);
-        self.stats.count_reply(op, xid, zxid, received, view.now);
-        if let Some(notebook) = &mut self.notebook {
-            let answered = Answered {
-                op,
-                xid,
-                code,
-                zxid,
-                received,
-                answered: view.now,
-                request: record.len(),
-                answer: self.output.len() - before,
-            };
-            if notebook.wants(&answered) {
-                notebook.note(answered, named_path(op, record));
-            }
-        }
-    }
-
-    /// Closes the connection if the client watches too many long paths after a request of `len` bytes.
-    /// Returns whether that is so.
-    fn limit_long_paths<W: Watches>(&mut self, len: usize, view: View<'_, W>) -> bool {
-        if len <= LONG_PATH {
-            return false;
-        }
-        let watcher = WatcherId(self.id.0);
-        let long = view.watches.with(|table| table.long_paths(watcher));
-        if long > MAX_LONG_PATHS {
-            self.close(CloseReason::LongWatches);
-        }
-        long > MAX_LONG_PATHS
-    }
-
-    /// Tells the client that its session is open. Returns whether the connection accepts the
-    /// session; a closing one does not.
-    pub fn session_opened(&mut self, session: SessionId, now: Time) -> bool {
-        self.open(session, now, false)
-    }
-
-    /// Like [`Connection::session_opened`], at a server without a leader.
-    pub fn session_opened_read_only(&mut self, session: SessionId, now: Time) -> bool {
-        self.open(session, now, true)
-    }
-
-    fn open(&mut self, session: SessionId, now: Time, read_only: bool) -> bool {
-        if !matches!(self.state, State::Opening) {
-            return false;
-        }
-        let timeout = i32::try_from(self.timeout_ms).unwrap_or(i32::MAX);
-        self.send_connect_response(&ConnectResponse::accept(session, timeout), read_only);
-        let op = OpCode::CreateSession;
-        self.stats
-            .count_reply(op, Xid(0), Zxid::ZERO, self.heard, now);
-        let answered = Answered {
-            op,
-            xid: Xid(0),
-            code: ErrorCode::Ok,
-            zxid: Zxid::ZERO,
-            received: self.heard,
-            answered: now,
-            request: 0,
-            answer: 0,
-        };
-        self.note(answered, 0);
-        self.heard = now;
-        self.session = session;
-        self.state = State::Open(session);
-        true
-    }
-
-    /// Closes a connection whose session cannot be opened now.
-    pub(crate) fn close_newcomer(&mut self) {
-        if matches!(self.state, State::Opening) {
-            self.close(CloseReason::NotServing);
-        }
-    }
-
-    /// Refuses a session that the node does not know, or whose password was wrong.
-    pub fn session_refused(&mut self, session: SessionId) {
-        if !matches!(self.state, State::Opening) {
-            return;
-        }
-        self.send_connect_response(&ConnectResponse::refuse(), false);
-        self.stats.sent += 1;
-        self.close(CloseReason::SessionRefused(session));
-    }
-
-    fn send_connect_response(&mut self, response: &ConnectResponse, read_only: bool) {
-        frame(&mut self.output, |out| {
-            response.encode(out);
-            if self.read_only_byte {
-                read_only.encode(out);
-            }
-        });
-    }
-
-    /// Completes the oldest request that was submitted to the node. Sends the reply with the record
-    /// that `record` writes, then answers the reads that waited behind it, from the state that it
-    /// left. Reads without room in the output go on waiting, unless another submitted request
-    /// follows them.
-    pub fn complete<W: Watches>(
-        &mut self,
-        code: ErrorCode,
-        record: impl FnOnce(&mut Vec<u8>),
-        view: View<'_, W>,
-    ) {
-        let Some(request) = self.unanswered.pop_submitted() else {
-            // Only a closing connection forgets its requests.
-            return;
-        };
-        if request.confirms {
-            if code != ErrorCode::Ok {
-                self.refuse_unconfirmed(code, view);
-            }
-            return self.answer_behind(view);
-        }
-        let zxid = view.tree.last_zxid();
-        let header = ReplyHeader {
-            xid: request.xid,
-            zxid,
-            err: code.wire(),
-        };
-        let Submitted { xid, op, .. } = request;
-        let before = self.output.len();
-        encode_reply(header, &mut self.output, |out| {
-            let start = out.len();
-            if code == ErrorCode::Ok {
-                record(out);
-            }
-            if let Some(audit) = &mut self.audit {
-                audit.answer(op, code, &out[start..]);
-            }
-        });
-        self.stats
-            .count_reply(op, xid, zxid, request.received, view.now);
-        self.note(
-            Answered {
-                op,
-                xid,
-                code,
-                zxid,
-                received: request.received,
-                answered: view.now,
-                request: request.len,
-                answer: self.output.len() - before,
-            },
-            request.path,
-        );
-        self.answer_behind(view);
-    }
-
-    /// Refuses the reads that waited for a confirmation, because the leader was lost before it.
-    fn refuse_unconfirmed<W: Watches>(&mut self, code: ErrorCode, view: View<'_, W>) {
-        while let Some(read) = self.unanswered.pop_read() {
-            let mut reader = Reader::new(&read.frame);
-            let Ok(header) = RequestHeader::decode(&mut reader) else {
-                continue;
-            };
-            match OpCode::from_wire(header.op) {
-                Some(op) if op.shows_znodes() => {
-                    let zxid = view.tree.last_zxid();
-                    self.reply(header.xid, zxid, code);
-                }
-                _ => self.answer(header, reader, read.received, view),
-            }
-        }
-    }
-
-    /// Answers the reads behind a request that is over.
-    fn answer_behind<W: Watches>(&mut self, view: View<'_, W>) {
-        self.answer_waiting(view);
-        // These reads cannot wait, or the client's next write would overtake them. No more reads
-        // were accepted than had room. They exceed it by much only if others have made the data
-        // much longer since.
-        while self.unanswered.is_any_submitted() && self.unanswered.begins_with_read() {
-            let waiting = self.output.len();
-            if waiting > view.config.output_limit {
-                return self.cut_off(waiting);
-            }
-            self.answer_first(view);
-        }
-    }
-
-    /// Counts or notes a request that the node has completed. `path`: length of its kept path.
-    fn note(&mut self, answered: Answered, path: u16) {
-        let mut notebook = self.notebook.as_deref_mut();
-        let is_wanted = notebook.as_mut().is_some_and(|it| it.wants(&answered));
-        let path = self.unanswered.take_path(path, is_wanted);
-        if let Some(notebook) = notebook.filter(|_| is_wanted) {
-            notebook.note(answered, path.as_deref());
-        }
     }
 
     /// Closes the connection because `waiting` bytes are too many, and drops them.

@@ -1,0 +1,220 @@
+//! Answers in the order of the requests: to reads from the tree, and to requests that the node has completed.
+
+use super::notebook::Answered;
+use super::unanswered::Submitted;
+use super::{CloseReason, Connection, View};
+use crate::dialect::SpokenDialect;
+use crate::reads;
+use crate::request::named_path;
+use crate::time::Time;
+use crate::watches::Watches;
+use alloc::vec::Vec;
+use grevy_proto::reply::{ReplyHeader, encode_reply};
+use grevy_proto::request::RequestHeader;
+use grevy_proto::{Decode, ErrorCode, OpCode, Reader, SessionId, Xid, Zxid};
+use grevy_tree::watch::{LONG_PATH, WatcherId};
+
+/// Most bytes of long paths that one client may watch. No other paths are limited.
+const MAX_LONG_PATHS: usize = 16 << 20;
+
+impl Connection {
+    /// Answers reads that waited for room in the output, as long as there is any.
+    pub fn answer_waiting<W: Watches>(&mut self, view: View<'_, W>) {
+        while self.has_waiting_reads() && self.output.len() < view.config.output_high_water {
+            self.answer_first(view);
+        }
+    }
+
+    /// Answers the oldest request, if it is a read.
+    pub(super) fn answer_first<W: Watches>(&mut self, view: View<'_, W>) {
+        let Some(read) = self.unanswered.pop_read() else {
+            return;
+        };
+        let mut reader = Reader::new(&read.frame);
+        if let Ok(header) = RequestHeader::decode(&mut reader) {
+            self.answer(header, reader, read.received, view);
+        }
+    }
+
+    /// Estimates the length of a read's answer in bytes, rather too high than too low.
+    pub fn expected_len<W>(&self, op: OpCode, reader: Reader<'_>, view: View<'_, W>) -> usize {
+        let own = self.unanswered.longest();
+        match self.speaks {
+            SpokenDialect::Keeper if op == OpCode::MultiRead || reads::dialect::is_read(op) => {
+                reads::dialect::expected_len(op, reader, own, view)
+            }
+            _ => reads::expected_len(op, reader, self.session, own, view),
+        }
+    }
+
+    /// Answers a request from the state in `view`.
+    pub(super) fn answer<W: Watches>(
+        &mut self,
+        header: RequestHeader,
+        reader: Reader<'_>,
+        received: Time,
+        view: View<'_, W>,
+    ) {
+        let Some(op) = self.known(header.op).filter(|op| self.is_read(*op)) else {
+            // The Java server answers unknown operations with the zxid -1.
+            self.reply(header.xid, Zxid(-1), ErrorCode::Unimplemented);
+            self.close(CloseReason::UnknownOperation(header.op));
+            return;
+        };
+        self.answer_read(op, header.xid, reader, received, view);
+    }
+
+    pub(super) fn answer_read<W: Watches>(
+        &mut self,
+        op: OpCode,
+        xid: Xid,
+        reader: Reader<'_>,
+        received: Time,
+        view: View<'_, W>,
+    ) {
+        let zxid = view.tree.last_zxid();
+        let xid = match op {
+            OpCode::Ping => Xid::PING,
+            _ => xid,
+        };
+        let (record, before) = (reader.rest(), self.output.len());
+        let mut caller = reads::Caller {
+            id: self.id,
+            session: self.session().unwrap_or(SessionId::NONE),
+            ids: &self.ids,
+            output: &mut self.output,
+            stats: &mut self.stats,
+            speaks: &mut self.speaks,
+            looked_at: 0,
+        };
+        let code = reads::answer(&mut caller, op, xid, reader, view);
+        self.limit_long_paths(record.len(), view);
+        self.stats.count_reply(op, xid, zxid, received, view.now);
+        if let Some(notebook) = &mut self.notebook {
+            let answered = Answered {
+                op,
+                xid,
+                code,
+                zxid,
+                received,
+                answered: view.now,
+                request: record.len(),
+                answer: self.output.len() - before,
+            };
+            if notebook.wants(&answered) {
+                notebook.note(answered, named_path(op, record));
+            }
+        }
+    }
+
+    /// Closes the connection if the client watches too many long paths after a request of `len` bytes.
+    /// Returns whether that is so.
+    pub(super) fn limit_long_paths<W: Watches>(&mut self, len: usize, view: View<'_, W>) -> bool {
+        if len <= LONG_PATH {
+            return false;
+        }
+        let watcher = WatcherId(self.id.0);
+        let long = view.watches.with(|table| table.long_paths(watcher));
+        if long > MAX_LONG_PATHS {
+            self.close(CloseReason::LongWatches);
+        }
+        long > MAX_LONG_PATHS
+    }
+
+    /// Completes the oldest request that was submitted to the node. Sends the reply with the record
+    /// that `record` writes, then answers the reads that waited behind it, from the state that it
+    /// left. Reads without room in the output go on waiting, unless another submitted request
+    /// follows them.
+    pub fn complete<W: Watches>(
+        &mut self,
+        code: ErrorCode,
+        record: impl FnOnce(&mut Vec<u8>),
+        view: View<'_, W>,
+    ) {
+        let Some(request) = self.unanswered.pop_submitted() else {
+            // Only a closing connection forgets its requests.
+            return;
+        };
+        if request.confirms {
+            if code != ErrorCode::Ok {
+                self.refuse_unconfirmed(code, view);
+            }
+            return self.answer_behind(view);
+        }
+        let zxid = view.tree.last_zxid();
+        let header = ReplyHeader {
+            xid: request.xid,
+            zxid,
+            err: code.wire(),
+        };
+        let Submitted { xid, op, .. } = request;
+        let before = self.output.len();
+        encode_reply(header, &mut self.output, |out| {
+            let start = out.len();
+            if code == ErrorCode::Ok {
+                record(out);
+            }
+            if let Some(audit) = &mut self.audit {
+                audit.answer(op, code, &out[start..]);
+            }
+        });
+        self.stats
+            .count_reply(op, xid, zxid, request.received, view.now);
+        self.note(
+            Answered {
+                op,
+                xid,
+                code,
+                zxid,
+                received: request.received,
+                answered: view.now,
+                request: request.len,
+                answer: self.output.len() - before,
+            },
+            request.path,
+        );
+        self.answer_behind(view);
+    }
+
+    /// Refuses the reads that waited for a confirmation, because the leader was lost before it.
+    fn refuse_unconfirmed<W: Watches>(&mut self, code: ErrorCode, view: View<'_, W>) {
+        while let Some(read) = self.unanswered.pop_read() {
+            let mut reader = Reader::new(&read.frame);
+            let Ok(header) = RequestHeader::decode(&mut reader) else {
+                continue;
+            };
+            match OpCode::from_wire(header.op) {
+                Some(op) if op.shows_znodes() => {
+                    let zxid = view.tree.last_zxid();
+                    self.reply(header.xid, zxid, code);
+                }
+                _ => self.answer(header, reader, read.received, view),
+            }
+        }
+    }
+
+    /// Answers the reads behind a request that is over.
+    fn answer_behind<W: Watches>(&mut self, view: View<'_, W>) {
+        self.answer_waiting(view);
+        // These reads cannot wait, or the client's next write would overtake them. No more reads
+        // were accepted than had room. They exceed it by much only if others have made the data
+        // much longer since.
+        while self.unanswered.is_any_submitted() && self.unanswered.begins_with_read() {
+            let waiting = self.output.len();
+            if waiting > view.config.output_limit {
+                return self.cut_off(waiting);
+            }
+            self.answer_first(view);
+        }
+    }
+
+    /// Counts or notes a request that the node has completed. `path`: length of its kept path.
+    pub(super) fn note(&mut self, answered: Answered, path: u16) {
+        let mut notebook = self.notebook.as_deref_mut();
+        let is_wanted = notebook.as_mut().is_some_and(|it| it.wants(&answered));
+        let path = self.unanswered.take_path(path, is_wanted);
+        if let Some(notebook) = notebook.filter(|_| is_wanted) {
+            notebook.note(answered, path.as_deref());
+        }
+    }
+}
