@@ -8,6 +8,7 @@
 //! (ZOOKEEPER-5094).
 
 mod replaced;
+mod unwritten;
 
 use crate::common::{Common, Epochs, RoleEnded};
 use crate::history::{LogEntry, follows};
@@ -23,6 +24,7 @@ use alloc::vec::Vec;
 use grevy_proto::quorum::{LearnerInfo, Packet};
 use grevy_proto::{Epoch, ServerId, Zxid};
 use replaced::{lost, warn_of_replacement};
+use unwritten::Unwritten;
 
 /// Kind of a learner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,6 +68,7 @@ pub(crate) struct Learner {
     snapshot: Option<Snapshot>,
     /// Transactions to acknowledge once they are durable, oldest first.
     unacknowledged: VecDeque<Zxid>,
+    unwritten: Unwritten,
     /// End of the history that comes before NEWLEADER. Later transactions need not be durable
     /// before the acknowledgement, and under load never all are.
     settles_at: Zxid,
@@ -137,6 +140,7 @@ impl Learner {
             committed: Zxid(-1),
             snapshot: None,
             unacknowledged: VecDeque::new(),
+            unwritten: Unwritten::default(),
             settles_at: Zxid(-1),
             config: None,
             lost: Lost::default(),
@@ -546,6 +550,7 @@ impl Learner {
             .append(zxid, entry.clone())
             .map_err(|hole| RoleEnded(format!("{hole}")))?;
         self.unacknowledged.push_back(zxid);
+        self.unwritten.count(zxid, entry.len());
         common.output(Output::Append { zxid, entry });
         Ok(())
     }
@@ -565,6 +570,7 @@ impl Learner {
                 expected.map_or("none".into(), |zxid| format!("{zxid}"))
             )));
         }
+        self.unwritten.check(common)?;
         common.commit(zxid);
         Ok(())
     }
@@ -688,6 +694,7 @@ impl Learner {
 
     /// Goes on when more of the log is durable.
     pub fn log_synced(&mut self, common: &mut Common) {
+        self.unwritten.synced(common.durable);
         self.settle(common);
         self.acknowledge(common);
     }
