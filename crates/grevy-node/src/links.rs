@@ -4,6 +4,7 @@
 use crate::clients::Clients;
 use crate::forwarding::SyncOf;
 use crate::node::Node;
+use crate::pace::REPORT;
 use crate::request::{Asker, Request, named_path};
 use crate::session_clock::Owner;
 use crate::time::Now;
@@ -126,7 +127,7 @@ impl Node {
             }
             Packet::Revalidate { session, timeout } => {
                 self.peer.heard(now.time, link);
-                if from_learner && session == SessionId::NONE && timeout < 0 {
+                if from_learner && session == REPORT && timeout < 0 {
                     self.progress_reported(now, link, timeout);
                 } else if from_learner && session == SessionId::NONE {
                     self.turn_message(now, tree, link, timeout);

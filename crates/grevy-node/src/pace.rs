@@ -2,7 +2,7 @@
 //!
 //! A quorum needs only its quickest members. Busy writers would leave a slower follower further and further behind,
 //! until it is disconnected with all its clients. So the leader and its learners slow these writers down for a moment.
-//! It does not wait for a follower that stands still or is far too slow.
+//! Nobody waits for a follower that stands still or is far too slow.
 //!
 //! Followers report what they have applied. Their acknowledgements alone would not do: a follower whose syncs take
 //! long acknowledges late, and still keeps up.
@@ -40,7 +40,9 @@ const NOTICED: Duration = Duration::from_secs(1);
 /// Time of slowing down between two further lines in the log.
 const REMINDER: Duration = Duration::from_secs(60);
 /// The session in the REVALIDATE with which a leader asks to slow down. Earlier versions ignore that packet.
-pub(crate) const SLOW_DOWN: SessionId = SessionId(-1);
+const SLOW_DOWN: SessionId = SessionId(-1);
+/// The session in the REVALIDATE with which a follower reports. Earlier versions answer that it is not open.
+pub(crate) const REPORT: SessionId = SessionId(-2);
 
 /// The pace at one server.
 #[derive(Debug, Default)]
@@ -57,6 +59,8 @@ pub(crate) struct Pace {
     has_new_mark: bool,
     /// The newest mark that is too old.
     given_up: Zxid,
+    /// Whether this follower's leader is of an earlier version, which knows no reports.
+    is_unheard: bool,
     /// The last report of each follower of this leader: its last applied transaction, and the time of arrival.
     reports: BTreeMap<LinkId, (Zxid, Time)>,
     /// The next beat, while this server slows down.
@@ -84,8 +88,17 @@ impl Pace {
         self.beat
     }
 
+    /// Handles the leader's answer about a session that no client has asked for.
+    pub fn answered(&mut self, now: Time, session: SessionId) {
+        match session {
+            SLOW_DOWN => self.slow_down(now),
+            REPORT => self.is_unheard = true,
+            _ => {}
+        }
+    }
+
     /// Slows this server down for a moment.
-    pub fn slow_down(&mut self, now: Time) {
+    fn slow_down(&mut self, now: Time) {
         self.until = now + LEASE;
         self.beat.get_or_insert(now + BEAT);
     }
@@ -155,23 +168,22 @@ impl Node {
     }
 
     /// Tells a Grevy leader how far this follower is. The timeout of a REVALIDATE has room for half of the counter.
-    /// Earlier leaders would take the report for the end of a turn, so none is sent during one.
     fn report_progress(&mut self, now: Now) {
         let follows = matches!(self.peer.part(), Part::Following { .. });
         if let Some(link) = self.peer.leader_link()
             && follows
-            && !self.turns.has_asked()
+            && !self.pace.is_unheard
             && self.peer.confirms_syncs()
         {
             let timeout = !(self.applied().counter() / 2).cast_signed();
-            let session = SessionId::NONE;
+            let session = REPORT;
             self.peer
                 .send(link, Packet::Revalidate { session, timeout });
             self.follow_up(now);
         }
     }
 
-    /// Handles a follower's report: a REVALIDATE without a session, with a negative timeout.
+    /// Handles a follower's report: a REVALIDATE for [`REPORT`] with a negative timeout.
     pub(crate) fn progress_reported(&mut self, now: Now, link: LinkId, timeout: i32) {
         let applied = Zxid::new(self.peer.epoch(), (!timeout).cast_unsigned() * 2 + 1);
         self.pace.reports.insert(link, (applied, now.time));

@@ -7,7 +7,6 @@
 
 use crate::clients::Clients;
 use crate::node::{Node, millis};
-use crate::pace::SLOW_DOWN;
 use crate::time::{Now, Time};
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -132,7 +131,7 @@ impl Node {
         self.peer.send(leader, packet);
     }
 
-    /// Handles the leader's answer whether a session is open. An answer without a question may ask to slow down.
+    /// Handles the leader's answer whether a session is open. An answer without a question concerns the pace.
     pub(crate) fn session_judged(
         &mut self,
         now: Now,
@@ -142,10 +141,7 @@ impl Node {
     ) {
         let is_meant = |asked: &SessionCheck| asked.session == session;
         let Some(at) = self.revalidations.asked.iter().position(is_meant) else {
-            if session == SLOW_DOWN {
-                self.pace.slow_down(now.time);
-            }
-            return;
+            return self.pace.answered(now.time, session);
         };
         let Some(asked) = self.revalidations.asked.remove(at) else {
             return;

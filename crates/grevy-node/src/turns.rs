@@ -79,11 +79,6 @@ impl Turns {
         }
     }
 
-    /// Whether this server has a turn, or waits for one.
-    pub fn has_asked(&self) -> bool {
-        self.own != Own::Unasked
-    }
-
     /// Whether servers wait for a turn.
     pub fn has_line(&self) -> bool {
         !self.line.is_empty()

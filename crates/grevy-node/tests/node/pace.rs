@@ -96,17 +96,15 @@ fn a_slow_disk_may_lack_more_and_is_waited_for_four_seconds() {
 }
 
 #[test]
-fn a_follower_reports_nothing_during_its_turn() {
+fn a_follower_reports_during_its_turn() {
     let mut busy = Busy::new(|_| {});
     crowd(&mut busy.cluster, busy.leader);
     busy.cluster.take_turn(busy.follower);
-    busy.cluster.stuck.insert(busy.follower);
-    assert_eq!(busy.slowed_after(600), 0);
-    busy.write(27);
+    busy.write(11);
     assert_eq!(busy.slowed_after(0), 0);
-    busy.cluster.end_turn(busy.follower);
-    busy.write(2);
-    assert_eq!(busy.slowed_after(0), 4);
+    busy.cluster.behind.insert(busy.follower);
+    busy.write(11);
+    assert_eq!(busy.slowed_after(0), 3);
 }
 
 #[test]

@@ -36,8 +36,8 @@ const SLOWEST: usize = 16;
 #[derive(Debug, Default)]
 pub struct Intake {
     bytes: AtomicUsize,
-    /// Connections that wait, each with the bytes of its next request.
-    line: Mutex<FairLine<(ClientId, usize)>>,
+    /// Connections that wait, each with the bytes of its next request and its time in the trickle.
+    line: Mutex<FairLine<(ClientId, usize, Time)>>,
     /// Length of the line.
     waiting: AtomicUsize,
     /// Bytes of connections that have ended, oldest first. Each with the last transaction that was
@@ -164,10 +164,12 @@ impl Intake {
         self.waiting.store(line.len() + 1, Ordering::SeqCst);
         // If requests are answered from now on, their thread sees the line.
         let waits = !line.is_empty() || self.is_full();
-        match waits {
+        if waits {
+            let since = self.trickle.lock().join();
             // A connection that is let in goes on with as many requests as need not wait.
-            true => line.push((id, bytes), bytes.min(LAST) + SMALL),
-            false => self.waiting.store(0, Ordering::SeqCst),
+            line.push((id, bytes, since), bytes.min(LAST) + SMALL);
+        } else {
+            self.waiting.store(0, Ordering::SeqCst);
         }
         waits
     }
@@ -183,9 +185,9 @@ impl Intake {
         let mut trickle = self.trickle.lock();
         while self.bytes() < LIMIT
             && trickle.has_room()
-            && let Some((id, bytes)) = line.pop()
+            && let Some((id, bytes, since)) = line.pop()
         {
-            trickle.pass(bytes + SMALL);
+            trickle.pass(since, bytes + SMALL);
             self.reserve(bytes);
             next.push((id, bytes));
         }
@@ -257,6 +259,24 @@ mod tests {
             intake.let_in().len()
         });
         assert_eq!(passed, [1, 0, 1, 3]);
+    }
+
+    #[test]
+    fn a_slow_line_holds_nobody_back_for_more_than_a_second() {
+        let intake = Intake::default();
+        let passing = |millis: u64| {
+            intake.pace(Time(millis * 1000), true);
+            intake.let_in().len()
+        };
+        let join = |mut ids: std::ops::Range<u32>| {
+            assert!(ids.all(|id| intake.wait(ClientId(id), LAST)));
+        };
+        assert_eq!(passing(5000), 0);
+        join(0..20);
+        assert_eq!(passing(5500), 1);
+        join(20..25);
+        let passed = [5999, 6000, 6010, 6500].map(passing);
+        assert_eq!(passed, [1, 18, 1, 4]);
     }
 
     #[test]

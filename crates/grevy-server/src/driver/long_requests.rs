@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 const BEAT: Duration = Duration::from_millis(1);
 /// After this time, a long write is decided in any case: there may be no leader, or many such writes.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// Least time between two long writes while a follower lags behind.
+/// Least time between two long writes while a follower lags behind. [`PATIENCE`] goes first.
 const SLOWED: Duration = Duration::from_millis(100);
 /// Reads that take less time keep no write waiting for long.
 const NOTICED: Duration = Duration::from_millis(2);
@@ -197,12 +197,12 @@ struct Turn {
 impl Turn {
     /// Whether all writes are applied that should come before the one that came at `since`.
     fn has_come(&mut self, driver: &Driver, since: Instant) -> bool {
+        if since.elapsed() > PATIENCE {
+            return true;
+        }
         let is_early = self.after.is_some_and(|after| after.elapsed() < SLOWED);
         if is_early && driver.clients.intake.is_slowed() {
             return false;
-        }
-        if since.elapsed() > PATIENCE {
-            return true;
         }
         let Some(node) = driver.node.try_lock_for(BEAT) else {
             return false;

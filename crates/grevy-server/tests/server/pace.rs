@@ -6,7 +6,7 @@ use grevy_proto::ErrorCode;
 use std::sync::Arc;
 
 #[test]
-fn large_writes_succeed_beside_a_stuck_follower_and_slowing_down_ends() {
+fn large_writes_are_slowed_down_for_a_while_beside_a_stuck_follower() {
     let mut ensemble = Ensemble::prepare("pace", "syncLimit=60\n");
     let gates: [Arc<Gate>; 3] = Default::default();
     (1..=3).for_each(|id| ensemble.start_on(id, Arc::new(Gated(gates[id - 1].clone()))));
@@ -15,12 +15,18 @@ fn large_writes_succeed_beside_a_stuck_follower_and_slowing_down_ends() {
     let other = stuck % 3 + 1;
     let mut writer = ensemble.client(other);
     writer.create("/large", b"", 0);
-    gates[stuck - 1].shut_for_logs();
     let data = vec![7; 1_000_000];
-    let answers = [(); 40].map(|()| writer.set("/large", &data));
-    gates[stuck - 1].set(false);
-    assert_eq!(answers, [ErrorCode::Ok; 40]);
-    ensemble.compare(stuck, other);
+    let intake = &ensemble.get(other).parts.serving.clients.intake;
+    // Nobody waits for long, so a very busy machine may miss the time of slowing down.
+    let has_slowed = (0..5).any(|_| {
+        gates[stuck - 1].shut_for_logs();
+        let answers = [(); 40].map(|()| (writer.set("/large", &data), intake.is_slowed()));
+        gates[stuck - 1].set(false);
+        assert_eq!(answers.map(|(code, _)| code), [ErrorCode::Ok; 40]);
+        ensemble.compare(stuck, other);
+        answers.iter().any(|(_, is_slowed)| *is_slowed)
+    });
+    assert!(has_slowed);
     for server in [leader, stuck, other].map(|id| ensemble.get(id)) {
         let is_over = || !server.parts.serving.clients.intake.is_slowed();
         server.wait_until(is_over, "writers go on at full speed");

@@ -8,7 +8,7 @@ use alloc::collections::VecDeque;
 use alloc::format;
 use grevy_proto::Zxid;
 
-/// Most bytes of committed transactions that may wait for the disk. As many may wait for a connection.
+/// Most growth of the committed transactions that wait for the disk, in bytes. As many may wait for a connection.
 const LIMIT: u64 = 256 << 20;
 /// Least bytes between two marks.
 const STEP: u64 = 1 << 20;
@@ -22,6 +22,8 @@ pub(super) struct Unwritten {
     marked: u64,
     /// Some of the transactions that are not durable, each with the total up to it. The oldest is first.
     marks: VecDeque<(Zxid, u64)>,
+    /// The fewest bytes that have waited while this learner served. It may begin with a backlog, and work that off.
+    least: Option<u64>,
 }
 
 impl Unwritten {
@@ -41,11 +43,14 @@ impl Unwritten {
 
     /// Ends the role if too much waits for the disk. The oldest mark does not count: one transaction may have any size.
     /// Proposals do not count before their commit, because the quorum may need this server for them.
-    pub fn check(&self, common: &Common) -> Result<(), RoleEnded> {
-        let Some(newest) = self.marks_up_to(common.history.committed()).checked_sub(1) else {
-            return Ok(());
+    pub fn check(&mut self, common: &Common) -> Result<(), RoleEnded> {
+        let waiting = match self.marks_up_to(common.history.committed()) {
+            0 => 0,
+            count => self.marks[count - 1].1 - self.marks[0].1,
         };
-        match self.marks[newest].1 - self.marks[0].1 <= LIMIT {
+        let least = self.least.map_or(waiting, |least| least.min(waiting));
+        self.least = Some(least);
+        match waiting - least <= LIMIT {
             true => Ok(()),
             false => Err(RoleEnded(format!(
                 "more than {} MiB of transactions wait for this server's disk; check the disk of the log",
@@ -72,13 +77,14 @@ mod tests {
 
     const LINK: LinkId = LinkId(7);
 
-    /// Returns a learner that serves in epoch 2.
-    fn serving() -> Peer {
+    /// Returns a learner that serves in epoch 2. So many mebibytes wait for its disk from the start.
+    fn serving(backlog: u32) -> Peer {
         let mut peer = follower(at(1, 3), at(1, 7), 2, LINK);
         let (zxid, config) = (at(2, 0), "".into());
         peer.handle_packet(Time(0), LINK, Packet::Diff(at(1, 7)));
         peer.handle_packet(Time(0), LINK, Packet::NewLeader { zxid, config });
         save(&mut peer);
+        assert_eq!(leaves_at(&mut peer, 1..=backlog, informs(1 << 20)), None);
         peer.handle_packet(Time(0), LINK, Packet::UpToDate);
         outputs(&mut peer);
         peer
@@ -111,7 +117,7 @@ mod tests {
 
     #[test]
     fn a_learner_whose_disk_stands_still_leaves_until_everything_is_durable() {
-        let mut peer = serving();
+        let mut peer = serving(0);
         let left = leaves_at(&mut peer, 1..=9000, informs(64 << 10));
         let last = 258 * 16 + 1;
         assert_eq!(left, Some(last));
@@ -125,7 +131,7 @@ mod tests {
 
     #[test]
     fn a_learner_whose_disk_is_late_and_keeps_up_stays() {
-        let (mut peer, inform) = (serving(), informs(1 << 20));
+        let (mut peer, inform) = (serving(0), informs(1 << 20));
         for first in (1..1000).step_by(100) {
             assert_eq!(leaves_at(&mut peer, first..=first + 99, &inform), None);
             peer.log_synced(Time(0), at(2, first));
@@ -133,8 +139,16 @@ mod tests {
     }
 
     #[test]
+    fn a_learner_may_work_off_the_backlog_with_which_it_joined() {
+        let (mut peer, inform) = (serving(500), informs(1 << 20));
+        assert_eq!(leaves_at(&mut peer, 501..=700, &inform), None);
+        peer.log_synced(Time(0), at(2, 700));
+        assert_eq!(leaves_at(&mut peer, 701..=2000, &inform), Some(959));
+    }
+
+    #[test]
     fn proposals_count_only_from_their_commit_on() {
-        let mut peer = serving();
+        let mut peer = serving(0);
         let entry: Arc<[u8]> = vec![0; 1 << 20].into();
         let proposal = |counter| Packet::Proposal {
             zxid: at(2, counter),
