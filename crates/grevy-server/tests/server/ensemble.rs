@@ -335,10 +335,12 @@ fn a_quorum_forms_although_its_snapshot_takes_longer_than_init_limit() {
         client.create(&format!("/large-{n}"), &vec![7; 1_000_000], 0);
     }
     ensemble.stop(1);
-    let gate = Arc::<Gate>::default();
-    ensemble.start_on(1, Arc::new(Gated(gate.clone())));
-    gate.slow_down_snapshots(Duration::from_millis(300));
-    ensemble.start(2);
+    // A single sync that takes longer than `initLimit` would rightly end the transfer.
+    let gates: [Arc<Gate>; 2] = Default::default();
+    gates.iter().for_each(|gate| gate.omit_syncs());
+    ensemble.start_on(1, Arc::new(Gated(gates[0].clone())));
+    gates[0].slow_down_snapshots(Duration::from_millis(300));
+    ensemble.start_on(2, Arc::new(Gated(gates[1].clone())));
     ensemble.wait(2);
     ensemble.compare(2, 1);
     let driver = &ensemble.get(1).parts.driver;

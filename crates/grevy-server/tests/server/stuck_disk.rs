@@ -33,6 +33,7 @@ pub struct Gate {
     is_shut: Mutex<Option<IsShut>>,
     opened: Condvar,
     has_held: AtomicBool,
+    omits_syncs: AtomicBool,
     snapshot_delay: Mutex<Duration>,
 }
 
@@ -59,6 +60,11 @@ impl Gate {
         *self.snapshot_delay.lock().expect("nobody panics") = delay;
     }
 
+    /// Keeps syncs from the real disk, which can take seconds for one while other programs write.
+    pub fn omit_syncs(&self) {
+        self.omits_syncs.store(true, Ordering::Relaxed);
+    }
+
     /// Whether a sync has been held up.
     pub fn has_held(&self) -> bool {
         self.has_held.load(Ordering::Relaxed)
@@ -69,11 +75,21 @@ impl Gate {
         *self.is_full.lock().expect("nobody panics") = Some(Box::new(is_full));
     }
 
-    fn pass(&self, path: &Path) {
+    /// Does the `sync` of this path once the gate is open.
+    fn pass(
+        &self,
+        path: &Path,
+        sync: impl FnOnce() -> Result<(), DiskError>,
+    ) -> Result<(), DiskError> {
         let mut is_shut = self.is_shut.lock().expect("nobody panics");
         while is_shut.is_some_and(|is_shut| is_shut(path)) {
             self.has_held.store(true, Ordering::Relaxed);
             is_shut = self.opened.wait(is_shut).expect("nobody panics");
+        }
+        drop(is_shut);
+        match self.omits_syncs.load(Ordering::Relaxed) {
+            true => Ok(()),
+            false => sync(),
         }
     }
 }
@@ -110,8 +126,7 @@ impl Disk for Gated {
     }
 
     fn sync_dir(&self, dir: &Path) -> Result<(), DiskError> {
-        self.0.pass(dir);
-        RealDisk.sync_dir(dir)
+        self.0.pass(dir, || RealDisk.sync_dir(dir))
     }
 
     fn lock(&self, dir: &Path) -> Result<Lock, DiskError> {
@@ -147,8 +162,7 @@ impl File for GatedFile {
     }
 
     fn sync(&self) -> Result<(), DiskError> {
-        self.1.pass(&self.2);
-        self.0.sync()
+        self.1.pass(&self.2, || self.0.sync())
     }
 }
 
