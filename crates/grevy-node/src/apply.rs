@@ -15,8 +15,8 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 use core::time::Duration;
 use grevy_proto::txn::{DIGEST_VERSION, Txn, TxnDigest, TxnEntry, TxnHeader, path_of};
-use grevy_proto::{Decode, Encode, ErrorCode, OpCode, SessionId, Xid, Zxid};
-use grevy_tree::{Applied, Change, ChangeKind, Encoding, Progress, Tree, prefetch};
+use grevy_proto::{Decode, DecodeError, Encode, ErrorCode, OpCode, SessionId, Xid, Zxid};
+use grevy_tree::{Applied, Change, ChangeKind, Encoding, LongLists, Progress, Tree, prefetch};
 use grevy_zab::Output as PeerOutput;
 
 /// Least time between two replacements of a learner's state because of its digest.
@@ -120,10 +120,10 @@ impl Node {
                     entry,
                     origin,
                 } => {
-                    let decode = || TxnEntry::from_bytes(&entry);
-                    let decoded = match entry.len() > LONG {
-                        true => access.apart(decode),
-                        false => decode(),
+                    let is_long = entry.len() > LONG;
+                    let decoded = match is_long {
+                        true => decode_apart(&entry, access),
+                        false => TxnEntry::from_bytes(&entry),
                     };
                     let TxnEntry { txn, digest, .. } = match decoded {
                         Ok(entry) => entry,
@@ -139,6 +139,7 @@ impl Node {
                         origin,
                     };
                     self.apply(now, committed, access, watches, clients);
+                    let lists = is_long.then(|| access.tree().return_lists());
                     self.turns.applied(now.time, &entry);
                     if is_member {
                         self.pace.count(now.time, &header, &entry);
@@ -146,6 +147,9 @@ impl Node {
                     changes += TXN + len(&txn);
                     if !self.compare_digest(now, header.zxid, digest, access.tree()) {
                         return;
+                    }
+                    if let Some(lists) = lists.filter(|lists| !lists.is_empty()) {
+                        access.apart(|| drop((txn, lists)));
                     }
                 }
                 Queued::Sync { client, path, .. } => {
@@ -621,6 +625,21 @@ impl Node {
             config: &self.config,
         }
     }
+}
+
+/// Decodes a long entry and builds its long access control lists, while others may read the tree. Lends these to the tree.
+fn decode_apart<'a>(
+    entry: &'a [u8],
+    access: &mut impl Exclusive,
+) -> Result<TxnEntry<'a>, DecodeError> {
+    let seed = access.tree().config().hash_seed;
+    let (decoded, lists) = access.apart(|| {
+        let decoded = TxnEntry::from_bytes(entry)?;
+        let lists = LongLists::of(&decoded.txn, seed);
+        Ok((decoded, lists))
+    })?;
+    access.tree().lend_lists(lists);
+    Ok(decoded)
 }
 
 /// The number of parts that a transaction lists.

@@ -1,6 +1,7 @@
 //! Stores each distinct access control list once. Source: `ReferenceCountedACLCache`.
 
 use crate::index::{Index, shorten};
+use crate::long_lists::LongLists;
 use crate::permission::{self, AccessList};
 use crate::znode::AclId;
 use alloc::sync::Arc;
@@ -21,7 +22,8 @@ pub(crate) struct AclTable {
     by_list: Index,
     vacant: Vec<u32>,
     seed: u64,
-    hasher: FixedState,
+    /// Long lists that were built for the present transaction.
+    pub(crate) lent: Option<LongLists>,
     /// The lists for [`OPEN`] and for unknown ones.
     open: Arc<AccessList>,
     nobody: Arc<AccessList>,
@@ -44,7 +46,7 @@ impl AclTable {
             by_list: Index::default(),
             vacant: Vec::new(),
             seed,
-            hasher: FixedState::with_seed(seed),
+            lent: None,
             open: Arc::new(AccessList::new(permission::OPEN.to_vec(), seed)),
             nobody: Arc::new(AccessList::new(permission::NOBODY.to_vec(), seed)),
         }
@@ -52,7 +54,8 @@ impl AclTable {
 
     /// Returns the number of a list and counts one more user.
     pub(crate) fn intern(&mut self, list: &[Acl]) -> u32 {
-        let hash = shorten(self.hasher.hash_one(list));
+        let (built, hash) = self.lent.as_mut().and_then(|lent| lent.take(list)).unzip();
+        let hash = hash.unwrap_or_else(|| hash_of(list, self.seed));
         let entries = &self.entries;
         let found = self.by_list.find(hash, |number| {
             let other = entries[number as usize - 1].list.as_deref();
@@ -64,8 +67,8 @@ impl AclTable {
                 number
             }
             None => {
-                let list = AccessList::new(list.to_vec(), self.seed);
-                let number = self.add(Some(Arc::new(list)), hash);
+                let build = || Arc::new(AccessList::new(list.to_vec(), self.seed));
+                let number = self.add(Some(built.unwrap_or_else(build)), hash);
                 self.by_list.insert(hash, number);
                 number
             }
@@ -114,7 +117,10 @@ impl AclTable {
         if entry.users > 0 {
             return;
         }
-        entry.list = None;
+        let list = entry.list.take();
+        if let Some(lent) = &mut self.lent {
+            lent.retire(list);
+        }
         self.by_list.remove(entry.hash, number);
         self.vacant.push(number);
     }
@@ -152,6 +158,11 @@ impl AclTable {
         let entries = self.entries.iter().zip(1..);
         entries.filter_map(|(entry, number)| Some((id(number), entry.list.clone()?)))
     }
+}
+
+/// Returns the hash under which a table with this seed has the list.
+pub(crate) fn hash_of(list: &[Acl], seed: u64) -> u32 {
+    shorten(FixedState::with_seed(seed).hash_one(list))
 }
 
 /// An empty list grants everything.

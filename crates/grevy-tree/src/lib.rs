@@ -11,6 +11,7 @@ mod children;
 mod descent;
 mod digest;
 mod index;
+mod long_lists;
 mod prefetch;
 mod warm;
 
@@ -36,6 +37,7 @@ pub use charset::{Charset, Encoding};
 pub use ephemeral_type::EphemeralType;
 pub use hindsight::Hindsight;
 pub use loader::{Fed, LoadError, Loader};
+pub use long_lists::LongLists;
 pub use permission::Schemes;
 pub use prefetch::prefetch;
 pub use prepare::{Context, Pending, PrepareConfig, Prepared, WriteRequest};

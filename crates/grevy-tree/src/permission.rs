@@ -8,7 +8,7 @@ mod list;
 mod name;
 
 pub use list::AccessList;
-pub(crate) use list::{NOBODY, OPEN};
+pub(crate) use list::{LONG, NOBODY, OPEN};
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;

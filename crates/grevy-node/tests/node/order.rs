@@ -5,8 +5,8 @@ use crate::world;
 use crate::world::World;
 use grevy_node::{ClientId, NodeConfig, Shell as _};
 use grevy_proto::acl::perms;
-use grevy_proto::request::{Create, PathOnly, WatchOf};
-use grevy_proto::{Acl, OpCode, Zxid};
+use grevy_proto::request::{Create, PathOnly, SetAcl, WatchOf};
+use grevy_proto::{Acl, Id, OpCode, Zxid};
 use grevy_tree::Backup;
 
 #[test]
@@ -302,4 +302,24 @@ fn others_may_read_between_transactions_that_are_applied_together() {
     }
     world.sync();
     assert_eq!(world.wholes, [Zxid(2), Zxid(3)]);
+}
+
+#[test]
+fn others_may_read_while_a_long_access_control_list_is_built_and_freed() {
+    let mut world = World::new();
+    let (client, _) = world.connect();
+    let entry = |n: u32| Acl {
+        perms: perms::READ,
+        id: Id::new("ip", std::net::Ipv4Addr::from_bits(n).to_string()),
+    };
+    let set = SetAcl {
+        path: "/".into(),
+        acl: (0..5000).map(entry).collect(),
+        version: -1,
+    };
+    world.wholes.clear();
+    world.send(client, OpCode::SetAcl, &set);
+    world.sync();
+    assert_eq!((world.wholes, world.halves), (vec![Zxid(1), Zxid(2)], 0));
+    assert_eq!(*world.tree.get("/").unwrap().acl(), *set.acl);
 }

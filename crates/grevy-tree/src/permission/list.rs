@@ -13,7 +13,7 @@ use hashbrown::{HashMap, HashTable};
 /// Memory that one entry takes up with its place in the index, without its names, in bytes.
 const ENTRY: usize = 128;
 /// Lists with fewer entries are read from the start.
-const LONG: usize = 32;
+pub(crate) const LONG: usize = 32;
 
 static OPEN_ENTRIES: [Acl; 1] = [Acl::OPEN];
 static NOBODY_ENTRIES: [Acl; 1] = [Acl {
