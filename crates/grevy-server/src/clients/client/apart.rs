@@ -36,6 +36,8 @@ pub(super) fn takes_long<W>(
             frame.len() >= LONG || removed_below(op, frame, view.tree) >= MANY_ZNODES
         }
         OpCode::SetWatches | OpCode::SetWatches2 => frame.len() >= LONG,
+        // These hash a login, or each name of a path.
+        OpCode::Auth | OpCode::AddWatch | OpCode::RemoveWatches => frame.len() >= LONG,
         OpCode::GetEphemerals | OpCode::CloseSession => {
             let session = conn.session().unwrap_or(SessionId::NONE);
             view.tree.ephemerals_count_of(session) >= MANY_ZNODES
@@ -232,6 +234,15 @@ mod tests {
             };
             let is_long = is_long(OpCode::Create2, &create.to_bytes(), &tree_of(&[]));
             assert_eq!(is_long, expected, "{entries} entries");
+        }
+    }
+
+    #[test]
+    fn logins_and_persistent_watches_take_long_if_they_are_long() {
+        let tree = tree_of(&[]);
+        for op in [OpCode::Auth, OpCode::AddWatch, OpCode::RemoveWatches] {
+            let found = [1000, LONG].map(|len| is_long(op, &vec![0; len], &tree));
+            assert_eq!(found, [false, true], "{op:?}");
         }
     }
 
