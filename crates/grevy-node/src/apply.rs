@@ -5,22 +5,17 @@ use crate::clients::Clients;
 use crate::connection::{ClientId, CloseReason, View};
 use crate::events::Events;
 use crate::exclusive::Exclusive;
-use crate::forwarding::{Kind, SyncOf, Waiting};
 use crate::node::{Node, Queued, millis, written};
 use crate::output::{Broken, Output, Service};
 use crate::reply;
-use crate::time::{Now, Time};
+use crate::time::Now;
 use crate::watches::Watches;
 use alloc::vec::Vec;
 use core::cell::Cell;
-use core::time::Duration;
-use grevy_proto::txn::{DIGEST_VERSION, Txn, TxnDigest, TxnEntry, TxnHeader, path_of};
-use grevy_proto::{Decode, DecodeError, Encode, ErrorCode, OpCode, SessionId, Xid, Zxid};
-use grevy_tree::{Applied, Change, ChangeKind, Encoding, LongLists, Progress, Tree, prefetch};
-use grevy_zab::Output as PeerOutput;
+use grevy_proto::txn::{Txn, TxnEntry, TxnHeader, path_of};
+use grevy_proto::{Decode, DecodeError, Encode, ErrorCode, OpCode, SessionId, Xid};
+use grevy_tree::{Applied, Change, ChangeKind, LongLists, Progress, Tree, prefetch};
 
-/// Least time between two replacements of a learner's state because of its digest.
-const DISTRUST_INTERVAL: Duration = Duration::from_secs(15 * 60);
 /// Number of transactions whose znodes are prefetched at once.
 const AHEAD: usize = 32;
 /// Most changes that are made before others may read the tree. Small in builds with assertions, so
@@ -63,11 +58,6 @@ impl Node {
             Some(Queued::Refused { .. } | Queued::LocalClose { .. } | Queued::Lost { .. }) => true,
             None => false,
         }
-    }
-
-    fn has_answered_sync(&self) -> bool {
-        let first = self.answered_syncs.front();
-        first.is_some_and(|(after, ..)| *after <= self.applied)
     }
 
     /// Applies committed transactions in order: to the tree, then as a reply, then as events for
@@ -406,215 +396,6 @@ impl Node {
             self.digests.applied(header.zxid, || tree.digest());
         }
         (applied, long_record, events)
-    }
-
-    /// Closes connections whose sessions have moved to other servers. The history that was taken
-    /// over shows this: it has requests of these sessions that did not come in here. A new leader
-    /// does not know where a session belongs, and requests of these connections came before those
-    /// in the history (P1).
-    fn close_left_behind(&mut self, clients: &impl Clients) {
-        for (session, client) in self.clock.left_behind() {
-            let heard = clients.with(client, |c| {
-                c.close(CloseReason::SessionMoved(session));
-                c.heard()
-            });
-            self.client_closed(client, Some(session), heard.unwrap_or_default());
-        }
-    }
-
-    /// Answers a request that a lost leader left unanswered, while a later one of the same session
-    /// is in the history. Everything that leader put into the history is known by then, and a sync
-    /// asks for no more.
-    fn complete_passed(
-        &self,
-        passed: &Waiting,
-        now: Now,
-        tree: &Tree,
-        watches: &impl Watches,
-        clients: &impl Clients,
-    ) {
-        let view = self.view(now, tree, watches);
-        clients.with(passed.client, |c| match &passed.kind {
-            // The client has no session yet, and connects again.
-            _ if passed.request.op == OpCode::CreateSession => c.close_newcomer(),
-            Kind::Sync { path } => c.complete(ErrorCode::Ok, |out| path.encode(out), view),
-            Kind::Write => c.complete(ErrorCode::ConnectionLoss, |_| {}, view),
-            Kind::Refusal(code) => c.complete(*code, |_| {}, view),
-            Kind::LocalClose => {
-                c.complete(ErrorCode::Ok, |_| {}, view);
-                c.close(CloseReason::SessionClosed(passed.request.session));
-            }
-        });
-    }
-
-    fn refuse_all_due(
-        &mut self,
-        now: Now,
-        tree: &Tree,
-        watches: &impl Watches,
-        clients: &impl Clients,
-    ) {
-        for session in self.forwarding.take_due() {
-            self.refuse_due(session, now, tree, watches, clients);
-        }
-    }
-
-    /// Answers the session's requests that waited only for those before them, and sends requests
-    /// that were held back until then.
-    fn refuse_due(
-        &mut self,
-        session: SessionId,
-        now: Now,
-        tree: &Tree,
-        watches: &impl Watches,
-        clients: &impl Clients,
-    ) {
-        loop {
-            self.release_held(now, tree, session);
-            let Some(waiting) = self.forwarding.take_refusal(session) else {
-                break;
-            };
-            if matches!(waiting.kind, Kind::LocalClose) {
-                self.end_local(session);
-            }
-            self.complete_passed(&waiting, now, tree, watches, clients);
-        }
-    }
-
-    /// Completes syncs that the leader has answered, from the state that was committed then.
-    fn complete_syncs(
-        &mut self,
-        now: Now,
-        tree: &Tree,
-        watches: &impl Watches,
-        clients: &impl Clients,
-    ) {
-        while self.has_answered_sync() {
-            let (session, client) = match self.answered_syncs.pop_front() {
-                Some((_, SyncOf::Client(session, client))) => (session, client),
-                Some((_, SyncOf::Resuming(session, client))) => {
-                    self.caught_up(now, clients, session, client);
-                    continue;
-                }
-                Some((_, SyncOf::Observer(_))) | None => continue,
-            };
-            if let Some(path) = self.forwarding.take_sync(session, client) {
-                let view = self.view(now, tree, watches);
-                clients.with(client, |c| {
-                    c.complete(ErrorCode::Ok, |out| path.encode(out), view);
-                });
-                self.refuse_due(session, now, tree, watches, clients);
-            }
-        }
-    }
-
-    /// Compares the state's digest with the leader's. Returns whether applying can go on. After a
-    /// mismatch, a learner first checks whether only the character set of the leader's paths may
-    /// differ. If the data differs, it stops serving and has its state replaced by the leader's:
-    /// it must not answer from wrong data (P29). That happens at most once per `DISTRUST_INTERVAL`,
-    /// and not again if it did not help.
-    fn compare_digest(
-        &mut self,
-        now: Now,
-        zxid: Zxid,
-        digest: Option<TxnDigest>,
-        tree: &mut Tree,
-    ) -> bool {
-        let is_known = |digest: &TxnDigest| digest.version == DIGEST_VERSION;
-        let Some(digest) = digest.filter(|digest| is_known(digest) && tree.config().digest) else {
-            return true;
-        };
-        if core::mem::replace(&mut self.compared, zxid.epoch()) != zxid.epoch() {
-            tree.expect_other_digests();
-        }
-        if tree.agrees(digest.digest) {
-            self.digests_agreed = true;
-            return true;
-        }
-        // The digest is that of the epoch's leader. Grevy always uses UTF-8.
-        let is_by_grevy = self.peer.epoch() == zxid.epoch()
-            && (self.peer.leads() || self.peer.leader_tells_its_past());
-        let explained = match is_by_grevy {
-            true => None,
-            false => tree.explain(digest.digest),
-        };
-        if let Some(Encoding::Known(charset)) = explained {
-            let text = alloc::format!(
-                "the leader computes digests over paths in {charset}, because its JVM has no UTF-8 \
-                 locale; the data is the same. Start that JVM with -Dfile.encoding=UTF-8"
-            );
-            self.pass_on(PeerOutput::Warning(text));
-            return true;
-        }
-        self.tally.digest_mismatches += 1;
-        let why = alloc::format!(
-            "digest mismatch after transaction {zxid}: {:x} here, {:x} at the leader",
-            tree.digest(),
-            digest.digest
-        );
-        if explained == Some(Encoding::Unknown) {
-            self.pass_on(PeerOutput::Warning(alloc::format!(
-                "{why}. Probably the data is the same, and the leader's JVM has no UTF-8 locale, because \
-                 there are paths that are not ASCII. Start that JVM with -Dfile.encoding=UTF-8, and this \
-                 server can compare everything again"
-            )));
-            return true;
-        }
-        let is_due = |last: Time| self.digests_agreed && now.time - last >= DISTRUST_INTERVAL;
-        if self.peer.leads() || !self.distrusted.is_none_or(is_due) {
-            if self.tally.digest_mismatches == 1 {
-                self.note(why);
-            }
-            return true;
-        }
-        self.distrusted = Some(now.time);
-        self.digests_agreed = false;
-        self.drop_clients();
-        self.peer.distrust(now.time, &why);
-        self.follow_up(now);
-        false
-    }
-
-    /// Begins to serve clients, after everything committed has been applied.
-    fn start_service(&mut self, now: Now, tree: &mut Tree, clients: &impl Clients) {
-        self.starting = false;
-        self.close_left_behind(clients);
-        if self.queue.is_empty() {
-            self.peer.set_written(written(tree));
-        }
-        if self.peer.is_member() {
-            let members = self.peer.members().committed();
-            let text = alloc::string::ToString::to_string(members);
-            tree.set_config(text.as_bytes(), Zxid(members.version), now.wall_ms);
-        }
-        let upgrading = self.upgrading(tree);
-        let open = crate::node::timeouts(tree).chain(upgrading);
-        let gone = self.clock.restart(open, now.time);
-        for (session, client) in gone {
-            let reason = CloseReason::SessionExpired(session);
-            clients.with(client, |c| c.close(reason));
-        }
-        self.pending.clear();
-        self.reported = now.time;
-        self.open_service();
-        // Waiting requests come after this transaction, or sequential znodes get old numbers again.
-        if self.decides_writes()
-            && let Some(count) = self.peer.seen_elsewhere()
-        {
-            self.surpass(now, tree, count);
-        }
-        self.settle_upgrades(tree, now);
-        // Requests that waited meanwhile are not in the history that was taken over.
-        for waiting in self.forwarding.take_all() {
-            if clients.with(waiting.client, |c| c.closing().is_some()) == Some(false) {
-                self.submit_again(now, tree, clients, waiting);
-            }
-        }
-        // An upgrade that the same leader may still receive is not requested again.
-        self.settle_upgrades(tree, now);
-        self.restart_local(now, tree, clients);
-        self.resume_again(now, clients);
-        self.follow_up(now);
     }
 
     pub(crate) fn view<'a, W>(&'a self, now: Now, tree: &'a Tree, watches: &'a W) -> View<'a, W> {

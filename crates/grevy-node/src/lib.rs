@@ -21,7 +21,9 @@ mod turns;
 pub mod watches;
 
 mod apply;
+mod digest_check;
 pub mod digest_log;
+mod due;
 mod events;
 mod exclusive;
 mod follow_up;

@@ -15,8 +15,8 @@
 //! A standalone server is an ensemble of one, through the same code.
 //!
 //! The files: `writes` decides, `apply` applies, `sessions` opens and ends sessions, `links` handles
-//! messages between servers, `forwarding` keeps the requests of a learner's clients, and `service`
-//! follows the server's role.
+//! messages between servers, `forwarding` keeps the requests of a learner's clients, `due` answers
+//! those without a transaction, and `service` follows the server's role.
 
 use crate::config::NodeConfig;
 use crate::connection::ClientId;

@@ -1,13 +1,16 @@
 //! Changes of the server's role, and whether clients are served in it.
 
+use crate::clients::Clients;
+use crate::connection::CloseReason;
 use crate::forwarding::Forwarding;
-use crate::node::{ForLearners, Node, Queued};
+use crate::node::{ForLearners, Node, Queued, timeouts, written};
 use crate::output::{Output, Service};
 use crate::pace::Pace;
 use crate::time::Now;
 use crate::turns::Turns;
 use core::sync::atomic::Ordering;
-use grevy_proto::{ErrorCode, OpCode};
+use grevy_proto::{ErrorCode, OpCode, Zxid};
+use grevy_tree::Tree;
 use grevy_zab::Part;
 
 impl Node {
@@ -70,6 +73,62 @@ impl Node {
         if let Some(dialect) = &self.config.dialect {
             let writes = self.service == Service::Open && self.peer.has_dialect();
             dialect.writes.store(writes, Ordering::Relaxed);
+        }
+    }
+
+    /// Begins to serve clients, after everything committed has been applied.
+    pub(crate) fn start_service(&mut self, now: Now, tree: &mut Tree, clients: &impl Clients) {
+        self.starting = false;
+        self.close_left_behind(clients);
+        if self.queue.is_empty() {
+            self.peer.set_written(written(tree));
+        }
+        if self.peer.is_member() {
+            let members = self.peer.members().committed();
+            let text = alloc::string::ToString::to_string(members);
+            tree.set_config(text.as_bytes(), Zxid(members.version), now.wall_ms);
+        }
+        let upgrading = self.upgrading(tree);
+        let open = timeouts(tree).chain(upgrading);
+        let gone = self.clock.restart(open, now.time);
+        for (session, client) in gone {
+            let reason = CloseReason::SessionExpired(session);
+            clients.with(client, |c| c.close(reason));
+        }
+        self.pending.clear();
+        self.reported = now.time;
+        self.open_service();
+        // Waiting requests come after this transaction, or sequential znodes get old numbers again.
+        if self.decides_writes()
+            && let Some(count) = self.peer.seen_elsewhere()
+        {
+            self.surpass(now, tree, count);
+        }
+        self.settle_upgrades(tree, now);
+        // Requests that waited meanwhile are not in the history that was taken over.
+        for waiting in self.forwarding.take_all() {
+            if clients.with(waiting.client, |c| c.closing().is_some()) == Some(false) {
+                self.submit_again(now, tree, clients, waiting);
+            }
+        }
+        // An upgrade that the same leader may still receive is not requested again.
+        self.settle_upgrades(tree, now);
+        self.restart_local(now, tree, clients);
+        self.resume_again(now, clients);
+        self.follow_up(now);
+    }
+
+    /// Closes connections whose sessions have moved to other servers. The history that was taken
+    /// over shows this: it has requests of these sessions that did not come in here. A new leader
+    /// does not know where a session belongs, and requests of these connections came before those
+    /// in the history (P1).
+    fn close_left_behind(&mut self, clients: &impl Clients) {
+        for (session, client) in self.clock.left_behind() {
+            let heard = clients.with(client, |c| {
+                c.close(CloseReason::SessionMoved(session));
+                c.heard()
+            });
+            self.client_closed(client, Some(session), heard.unwrap_or_default());
         }
     }
 
