@@ -36,7 +36,7 @@ const SLOWEST: usize = 16;
 #[derive(Debug, Default)]
 pub struct Intake {
     bytes: AtomicUsize,
-    /// Connections that wait, each with the bytes of its next request and its time in the trickle.
+    /// Connections that wait, each with the bytes of its next request and the time when it is due.
     line: Mutex<FairLine<(ClientId, usize, Time)>>,
     /// Length of the line.
     waiting: AtomicUsize,
@@ -157,17 +157,23 @@ impl Intake {
         self.bytes.fetch_sub(bytes, Ordering::SeqCst);
     }
 
-    /// Puts a connection in line, whose next request has so many bytes. Returns `false` if nobody else
-    /// waits and there is room by now.
+    /// Like [`Intake::wait_until`], for a connection that is due a second after the last call of [`Intake::pace`].
     pub fn wait(&self, id: ClientId, bytes: usize) -> bool {
+        let due = self.trickle.lock().now() + Duration::from_secs(1);
+        self.wait_until(id, bytes, due)
+    }
+
+    /// Puts a connection in line, whose next request has so many bytes. A follower that lags holds it back until it is
+    /// `due` at most. Returns `false` if nobody else waits and there is room by now.
+    pub fn wait_until(&self, id: ClientId, bytes: usize, due: Time) -> bool {
         let mut line = self.line.lock();
         self.waiting.store(line.len() + 1, Ordering::SeqCst);
         // If requests are answered from now on, their thread sees the line.
         let waits = !line.is_empty() || self.is_full();
         if waits {
-            let since = self.trickle.lock().join();
+            self.trickle.lock().join(due);
             // A connection that is let in goes on with as many requests as need not wait.
-            line.push((id, bytes, since), bytes.min(LAST) + SMALL);
+            line.push((id, bytes, due), bytes.min(LAST) + SMALL);
         } else {
             self.waiting.store(0, Ordering::SeqCst);
         }
@@ -185,9 +191,9 @@ impl Intake {
         let mut trickle = self.trickle.lock();
         while self.bytes() < LIMIT
             && trickle.has_room()
-            && let Some((id, bytes, since)) = line.pop()
+            && let Some((id, bytes, due)) = line.pop()
         {
-            trickle.pass(since, bytes + SMALL);
+            trickle.pass(due, bytes + SMALL);
             self.reserve(bytes);
             next.push((id, bytes));
         }
@@ -277,6 +283,19 @@ mod tests {
         join(20..25);
         let passed = [5999, 6000, 6010, 6500].map(passing);
         assert_eq!(passed, [1, 18, 1, 4]);
+    }
+
+    #[test]
+    fn a_connection_is_due_in_time_although_the_pace_is_switched_off_and_on() {
+        let intake = Intake::default();
+        intake.pace(Time(0), true);
+        assert!((0..20).all(|id| intake.wait_until(ClientId(id), LAST, Time(300_000))));
+        let passed = [100, 200, 300].map(|millis| {
+            intake.pace(Time(millis * 1000 - 1), false);
+            intake.pace(Time(millis * 1000), true);
+            intake.let_in().len()
+        });
+        assert_eq!(passed, [1, 1, 18]);
     }
 
     #[test]

@@ -13,57 +13,65 @@ use std::time::Duration;
 const RATE: u64 = 128;
 /// Longest time whose unused share is kept.
 const SAVED: Duration = Duration::from_millis(20);
-/// The rate does not hold while a connection has waited for this long.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// Longest time for which any connection is held back. ClickHouse gives up on a request after twice this time.
+const LONGEST: Duration = Duration::from_secs(5);
+
+/// Returns the longest time to hold back a connection whose session has this timeout. Clients leave their server
+/// if a ping has no answer for a third of the timeout.
+pub fn patience(timeout: Duration) -> Duration {
+    LONGEST.min(timeout / 4)
+}
 
 /// The share of writes that may still pass.
 #[derive(Debug, Default)]
 pub struct Trickle {
-    /// The present; `None` while writers are not slowed down.
-    now: Option<Time>,
-    /// The time from which on writers are slowed down.
-    begun: Time,
+    /// Whether writers are slowed down.
+    is_on: bool,
+    /// The present, or the last time at which writers were slowed down.
+    now: Time,
     /// The time until which the share is used up.
     used: Time,
-    /// Number of waiting connections by the time at which they came.
+    /// Number of waiting connections by the time at which they are due. The rate does not hold beyond that time.
     waiting: BTreeMap<Time, usize>,
 }
 
 impl Trickle {
     /// Sets the time while writers are slowed down, and `None` afterwards.
     pub fn set(&mut self, now: Option<Time>) {
-        match (self.now, now) {
-            (None, Some(now)) => (self.begun, self.used) = (now, now),
-            (_, Some(now)) if now - self.used > SAVED => self.used = now,
-            _ => {}
+        if let Some(now) = now {
+            if !self.is_on || now - self.used > SAVED {
+                self.used = now;
+            }
+            self.now = now;
         }
-        self.now = now;
+        self.is_on = now.is_some();
     }
 
-    /// Counts a connection that begins to wait. Returns the time to name when it passes.
-    pub fn join(&mut self) -> Time {
-        let since = self.now.unwrap_or(self.begun);
-        *self.waiting.entry(since).or_default() += 1;
-        since
+    /// The time that was set last.
+    pub fn now(&self) -> Time {
+        self.now
+    }
+
+    /// Counts a connection that begins to wait, and is `due` at this time.
+    pub fn join(&mut self, due: Time) {
+        *self.waiting.entry(due).or_default() += 1;
     }
 
     /// Whether the next write may pass.
     pub fn has_room(&self) -> bool {
-        let oldest = self.waiting.keys().next();
-        let is_overdue = |now| oldest.is_some_and(|since| now - self.begun.max(*since) >= PATIENCE);
-        self.now
-            .is_none_or(|now| self.used <= now || is_overdue(now))
+        let first_due = self.waiting.keys().next();
+        !self.is_on || self.used <= self.now || first_due.is_some_and(|due| *due <= self.now)
     }
 
     /// Counts the writes of a connection that passes. Writes beyond the rate leave no debt.
-    pub fn pass(&mut self, since: Time, bytes: usize) {
-        if let Entry::Occupied(mut count) = self.waiting.entry(since) {
+    pub fn pass(&mut self, due: Time, bytes: usize) {
+        if let Entry::Occupied(mut count) = self.waiting.entry(due) {
             *count.get_mut() -= 1;
             if *count.get() == 0 {
                 count.remove();
             }
         }
-        if self.now.is_some_and(|now| self.used <= now) {
+        if self.is_on && self.used <= self.now {
             self.used = self.used + Duration::from_micros(bytes as u64 / RATE);
         }
     }
@@ -73,13 +81,15 @@ impl Trickle {
 mod tests {
     use super::*;
 
+    const LATE: Time = Time(u64::MAX);
+
     /// Lets as many writes of 10 ms pass at this millisecond as may, and returns their number.
     fn passing(trickle: &mut Trickle, millis: u64) -> usize {
         trickle.set(Some(Time(millis * 1000)));
         let next = || {
             trickle.has_room().then(|| {
-                let since = trickle.join();
-                trickle.pass(since, 1_280_000);
+                trickle.join(LATE);
+                trickle.pass(LATE, 1_280_000);
             })
         };
         std::iter::from_fn(next).count()
@@ -93,11 +103,18 @@ mod tests {
     }
 
     #[test]
+    fn patience_grows_with_the_session_s_timeout_up_to_a_limit() {
+        let timeouts = [400, 4000, 10_000, 60_000_000].map(Duration::from_millis);
+        let expected = [100, 1000, 2500, 5000].map(Duration::from_millis);
+        assert_eq!(timeouts.map(patience), expected);
+    }
+
+    #[test]
     fn a_debt_ends_with_the_slow_time() {
         let mut trickle = Trickle::default();
         trickle.set(Some(Time(0)));
-        let since = trickle.join();
-        trickle.pass(since, 1 << 30);
+        trickle.join(LATE);
+        trickle.pass(LATE, 1 << 30);
         assert!(!trickle.has_room());
         trickle.set(None);
         assert!(trickle.has_room());

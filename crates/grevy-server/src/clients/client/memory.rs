@@ -6,6 +6,7 @@
 
 use super::{Client, Wire};
 use crate::clients::backlog::LARGE_OUTPUT;
+use crate::clients::trickle;
 use crate::clients::unsent::unsent;
 use grevy_node::connection::CloseReason;
 use rustix::event::{PollFd, PollFlags, Timespec};
@@ -69,7 +70,8 @@ impl Client {
         }
         // Begins first, because it may end at any moment.
         self.is_in_line.store(true, Ordering::Relaxed);
-        let waits = intake.wait(self.id, bytes);
+        let due = self.shared.clock.time() + trickle::patience(wire.conn.timeout());
+        let waits = intake.wait_until(self.id, bytes, due);
         match waits {
             true => wire.next_write = bytes,
             false => self.is_in_line.store(false, Ordering::Relaxed),
