@@ -1,7 +1,6 @@
 //! Tests the limits on frames and connections.
 
 use crate::client::{Client, request_frame};
-use crate::stuck_disk::{Gate, Gated};
 use crate::test_server::TestServer;
 use grevy_node::effort;
 use grevy_proto::multi::{MultiOp, encode_multi};
@@ -120,11 +119,7 @@ fn long_multis_wait_while_many_are_under_way() {
 fn check_intake(name: &str, at_once: bool, write: &[u8], room: usize) {
     let op = OpCode::from_wire(write[11].into()).expect("an operation");
     let weight = effort::weight(op, &write[12..], 0);
-    drop(TestServer::new(name, ""));
-    let file = format!("server-{name}/zoo.cfg");
-    let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(file);
-    let gate = Arc::new(Gate::default());
-    let server = TestServer::start_on(&file, Arc::new(Gated(gate.clone())));
+    let (server, gate) = TestServer::gated(name, "");
     let mut clients: Vec<_> = (0..40).map(|_| Client::connect(server.address)).collect();
     clients[0].create("/a", b"", 0);
     gate.set(true);

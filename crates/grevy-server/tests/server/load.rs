@@ -1,14 +1,11 @@
 //! Tests the statistics about who loads the server.
 
 use crate::client::Client;
-use crate::stuck_disk::{Gate, Gated};
 use crate::test_server::TestServer;
 use grevy_proto::OpCode;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
-use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 #[test]
@@ -62,10 +59,7 @@ fn heaviest_paths_and_clients_are_told() {
 
 #[test]
 fn slow_requests_are_told_with_the_reason() {
-    drop(TestServer::new("slow", "grevy.slowRequestMs=20\n"));
-    let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join("server-slow/zoo.cfg");
-    let gate = Arc::new(Gate::default());
-    let server = TestServer::start_on(&file, Arc::new(Gated(gate.clone())));
+    let (server, gate) = TestServer::gated("slow", "grevy.slowRequestMs=20\n");
     let mut client = Client::connect(server.address);
     client.create("/a", b"", 0);
     gate.shut_for_logs();

@@ -3,6 +3,7 @@
 use crate::client::Client;
 use crate::test_server::{SHORT_TICKS, TestServer};
 use grevy_proto::ErrorCode;
+use std::io::Write as _;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -58,6 +59,37 @@ fn pings_keep_a_session_even_if_they_are_not_handled() {
         }
     });
     assert_eq!(client.get("/e"), ErrorCode::Ok);
+}
+
+/// The disk hangs for longer than the session lasts, and the client's pings do not fit into the socket.
+#[test]
+fn a_writer_whose_socket_the_server_does_not_read_keeps_its_session() {
+    let (server, gate) = TestServer::gated("clogged", "tickTime=50\nmaxSessionTimeout=60000\n");
+    gate.omit_syncs();
+    let _silent = Client::connect_for(server.address, Duration::from_secs(6));
+    // The large writes wait in line, the short ones for earlier answers.
+    let writers = [(100, 50_000), (1_000_000, 50)].map(|(len, count)| {
+        let sets = Client::set_frame("/", &vec![7; len]).repeat(count);
+        (sets, count)
+    });
+    let writers = writers.map(|(sets, count)| {
+        let writer = Client::connect_for(server.address, Duration::from_millis(1500));
+        (writer, sets, count)
+    });
+    gate.shut_for_logs();
+    let has_expired = || server.parts.metrics.sessions_expired.get() > 0;
+    std::thread::scope(|scope| {
+        for (mut writer, sets, count) in writers {
+            let mut stream = writer.stream.try_clone().expect("a second handle");
+            scope.spawn(move || stream.write_all(&sets).expect("the server takes all"));
+            scope.spawn(move || {
+                (0..count).for_each(|_| drop(writer.receive()));
+                assert_eq!(writer.set("/", b""), ErrorCode::Ok);
+            });
+        }
+        server.wait_until(has_expired, "the silent client's session ends");
+        gate.set(false);
+    });
 }
 
 /// A process may start and stop many servers, as tests of applications do.

@@ -1,5 +1,6 @@
 //! A separate server for each test.
 
+use crate::stuck_disk::{Gate, Gated};
 use grevy_server::config::{self, Arguments, OnDisk};
 use grevy_server::parts::Parts;
 use grevy_server::server::Server;
@@ -44,6 +45,14 @@ impl TestServer {
         let _ = fs::remove_dir_all(&directory);
         fs::create_dir_all(&directory).expect("a directory for the test");
         Self::configured(&directory, &format!("{CLIENT_PORT}{lines}"))
+    }
+
+    /// Starts a server in a new directory, on a disk behind the returned gate.
+    pub fn gated(name: &str, lines: &str) -> (Self, Arc<Gate>) {
+        drop(Self::new(name, lines));
+        let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("server-{name}/zoo.cfg"));
+        let gate = Arc::new(Gate::default());
+        (Self::start_on(&file, Arc::new(Gated(gate.clone()))), gate)
     }
 
     /// Starts a server in a new directory, with more lines and with `-D` arguments.
