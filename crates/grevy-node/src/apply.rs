@@ -110,10 +110,13 @@ impl Node {
                     entry,
                     origin,
                 } => {
-                    let is_long = entry.len() > LONG;
-                    let decoded = match is_long {
+                    let decoded = match entry.len() > LONG {
                         true => decode_apart(&entry, access),
-                        false => TxnEntry::from_bytes(&entry),
+                        false => {
+                            // A short transaction may still give up long lists.
+                            access.tree().lend_lists(LongLists::default());
+                            TxnEntry::from_bytes(&entry)
+                        }
                     };
                     let TxnEntry { txn, digest, .. } = match decoded {
                         Ok(entry) => entry,
@@ -129,7 +132,7 @@ impl Node {
                         origin,
                     };
                     self.apply(now, committed, access, watches, clients);
-                    let lists = is_long.then(|| access.tree().return_lists());
+                    let lists = access.tree().return_lists();
                     self.turns.applied(now.time, &entry);
                     if is_member {
                         self.pace.count(now.time, &header, &entry);
@@ -138,7 +141,7 @@ impl Node {
                     if !self.compare_digest(now, header.zxid, digest, access.tree()) {
                         return;
                     }
-                    if let Some(lists) = lists.filter(|lists| !lists.is_empty()) {
+                    if !lists.is_empty() {
                         access.apart(|| drop((txn, lists)));
                     }
                 }

@@ -39,6 +39,27 @@ fn assert_long_until_applied(world: &mut World) {
 }
 
 #[test]
+fn others_may_read_while_the_long_list_of_a_deleted_znode_is_freed() {
+    for (acl, pauses) in [(vec![Acl::OPEN], 0), (long_list(), 1)] {
+        let mut world = World::new();
+        let (client, _) = world.connect();
+        let create = Create {
+            path: "/a".into(),
+            data: None,
+            acl,
+            flags: 0,
+        };
+        world.send(client, OpCode::Create, &create);
+        world.sync();
+        world.wholes.clear();
+        world.delete(client, "/a");
+        world.sync();
+        assert!(world.tree.get("/a").is_none());
+        assert_eq!(world.wholes.len(), pauses);
+    }
+}
+
+#[test]
 fn long_access_control_lists_make_long_writes() {
     let mut world = World::new();
     let (client, _) = world.connect();
