@@ -197,6 +197,11 @@ impl Held {
         self.progress = now;
     }
 
+    /// The time of the client's last progress.
+    pub fn last_progress(&self) -> Time {
+        self.progress
+    }
+
     /// Records how many bytes wait in the full socket. Returns whether so many have left that this is
     /// progress.
     pub fn unsent(&mut self, bytes: u32, now: Time) -> bool {

@@ -7,6 +7,7 @@
 
 mod apart;
 mod frames;
+mod hearing;
 mod memory;
 mod replies;
 mod serve;
@@ -37,8 +38,6 @@ use tokio::net::TcpStream;
 /// Longest time for which frames are handled with the tree locked. A single long frame may take
 /// longer.
 const SLICE: Duration = Duration::from_millis(1);
-/// A socket in which this many bytes wait may take no more.
-const CLOGGED: u64 = 16 << 10;
 
 /// A connection and its socket, which all threads share.
 pub struct Client {
@@ -237,37 +236,6 @@ impl Client {
             true => self.wire.try_lock_for(SLICE),
             false => Some(self.wire()),
         }
-    }
-
-    /// The time at which the client's last frame was handled. A long one may be handled right now.
-    pub(super) fn last_frame(&self) -> Time {
-        let wire = self.wire_soon();
-        wire.map_or_else(|| self.shared.clock.time(), |wire| wire.conn.heard())
-    }
-
-    /// When the client was last heard. Does not wait for requests to be handled: if bytes have
-    /// arrived in the socket since the last call, the client is heard now. The same holds while its pings may find no
-    /// room in the socket, because the server lets earlier requests wait there.
-    pub fn heard(&self) -> Time {
-        let unreceived = rustix::io::ioctl_fionread(&self.socket).unwrap_or(0);
-        let Some(mut wire) = self.wire_soon() else {
-            return self.shared.clock.time();
-        };
-        let (before, unreceived_before) = wire.unreceived;
-        let received = Time(self.received.load(Ordering::Relaxed));
-        let mut heard = wire.conn.heard().max(received).max(before);
-        let has_sent = unreceived > 0 && (heard > before || unreceived > unreceived_before);
-        if has_sent || unreceived >= CLOGGED && self.waits_for_server(&wire) {
-            heard = self.shared.clock.time();
-        }
-        wire.unreceived = (heard, unreceived);
-        heard
-    }
-
-    /// Whether the client's next request waits for the server alone, and not until the client reads.
-    fn waits_for_server(&self, wire: &Wire) -> bool {
-        let awaits_answers = wire.parked && wire.conn.outstanding() > 0;
-        !wire.held.has_output() && (awaits_answers || self.is_held_back() || self.is_paused())
     }
 
     /// Keeps the task from handling frames until [`Client::resume`] is called as often.

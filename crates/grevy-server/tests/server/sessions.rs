@@ -1,9 +1,10 @@
 //! Tests sessions, and znodes that expire, in real time.
 
 use crate::client::Client;
-use crate::test_server::{SHORT_TICKS, TestServer};
+use crate::test_server::{PATIENCE, SHORT_TICKS, TestServer};
 use grevy_proto::ErrorCode;
-use std::io::Write as _;
+use socket2::SockRef;
+use std::io::{Read as _, Write as _};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -90,6 +91,35 @@ fn a_writer_whose_socket_the_server_does_not_read_keeps_its_session() {
         server.wait_until(has_expired, "the silent client's session ends");
         gate.set(false);
     });
+}
+
+/// The pings of both clients would wait behind requests that fill the socket.
+#[test]
+fn a_slow_reader_with_many_requests_keeps_its_session_and_a_stuck_one_does_not() {
+    let server = TestServer::new("slow-reader", SHORT_TICKS);
+    let mut other = Client::connect_for(server.address, Duration::from_secs(60));
+    other.create("/large", &vec![7; 1_000_000], 0);
+    let gets = [("/large", 20), ("/", 50_000)];
+    let gets = gets.map(|(path, count)| Client::get_frame(path).repeat(count));
+    let [mut slow, _stuck] = [("/slow", 2), ("/stuck", 4)].map(|(path, seconds)| {
+        let mut client = Client::connect_for(server.address, Duration::from_secs(seconds));
+        client.create(path, b"", 1);
+        // The system asks for more whenever a part of this buffer is free.
+        let limited = SockRef::from(&client.stream).set_recv_buffer_size(64 << 10);
+        limited.expect("a socket");
+        let mut stream = client.stream.try_clone().expect("a second handle");
+        let gets = gets.concat();
+        std::thread::spawn(move || stream.write_all(&gets));
+        client
+    });
+    let end = Instant::now() + PATIENCE;
+    while other.get("/stuck") == ErrorCode::Ok {
+        assert!(Instant::now() < end, "the stuck client's session goes on");
+        let read = slow.stream.read_exact(&mut [0; 8 << 10]);
+        read.expect("more answers come");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    assert_eq!(other.get("/slow"), ErrorCode::Ok);
 }
 
 /// A process may start and stop many servers, as tests of applications do.

@@ -1,0 +1,52 @@
+//! Finds signs of life of a client whose requests the server has not handled yet.
+//!
+//! Pings wait behind the client's other requests. New bytes in the socket therefore count as well. A full socket
+//! takes no pings at all. Its client counts as alive while it waits for the server, and whenever it reads.
+
+use super::{Client, Wire};
+use grevy_node::Time;
+use std::sync::atomic::Ordering;
+
+/// A socket in which this many bytes wait may take no more.
+const CLOGGED: u64 = 16 << 10;
+
+impl Client {
+    /// The time at which the client's last frame was handled. A long one may be handled right now.
+    pub(in crate::clients) fn last_frame(&self) -> Time {
+        let wire = self.wire_soon();
+        wire.map_or_else(|| self.shared.clock.time(), |wire| wire.conn.heard())
+    }
+
+    /// When the client was last heard. Does not wait for requests to be handled: if bytes have
+    /// arrived in the socket since the last call, the client is heard now.
+    pub fn heard(&self) -> Time {
+        let unreceived = rustix::io::ioctl_fionread(&self.socket).unwrap_or(0);
+        let Some(mut wire) = self.wire_soon() else {
+            return self.shared.clock.time();
+        };
+        let (before, unreceived_before) = wire.unreceived;
+        let received = Time(self.received.load(Ordering::Relaxed));
+        let mut heard = wire.conn.heard().max(received).max(before);
+        if unreceived > 0 && (heard > before || unreceived > unreceived_before) {
+            heard = self.shared.clock.time();
+        }
+        if unreceived >= CLOGGED {
+            heard = heard.max(self.alive_without_pings(&mut wire));
+        }
+        wire.unreceived = (heard, unreceived);
+        heard
+    }
+
+    /// The last time at which a client with a full socket counted as alive.
+    fn alive_without_pings(&self, wire: &mut Wire) -> Time {
+        if wire.held.has_output() {
+            self.look_at_socket(wire);
+            return wire.held.last_progress();
+        }
+        let awaits_answers = wire.parked && wire.conn.outstanding() > 0;
+        match awaits_answers || self.is_held_back() || self.is_paused() {
+            true => self.shared.clock.time(),
+            false => Time(0),
+        }
+    }
+}
