@@ -72,6 +72,8 @@ pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
         shared.lingering.enforce(now, |_| true);
         // Those who were let in may have left without asking for anything.
         shared.clients.let_in();
+        let time = shared.clock.time();
+        shared.backlog.uploads().pass_over_slow(time);
         shared.load.tick();
         shared.refusals.sum_up(now);
         shared.farewells.sum_up(now);

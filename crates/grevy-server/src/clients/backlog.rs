@@ -9,10 +9,14 @@
 //! stay within the limit, however late a client is disconnected.
 //!
 //! Many clients may send long requests at once, and then wait for the server. They may take up more
-//! than those that do not read.
+//! than those that do not read. [Long writes](super::uploads) wait in a line of their own.
+//!
+//! A busy network loses packets, and TCP then rests for seconds. Its clients get more time, as long as
+//! the limit holds.
 
+use super::uploads::Uploads;
 use grevy_node::{ClientId, Time};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -39,6 +43,8 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// Time without progress after which a client counts as not reading while others wait in line. TCP
 /// needs 200 ms to send a lost packet again.
 const SHORT_PATIENCE: Duration = Duration::from_millis(300);
+/// Time without progress for which the network may be to blame.
+const NETWORK_PATIENCE: Duration = Duration::from_secs(10);
 /// Time without progress after which a client counts as not reading when memory is used up.
 const MOMENT: Duration = Duration::from_millis(20);
 /// Fewest bytes that must leave a full socket to count as progress.
@@ -59,6 +65,7 @@ pub struct Backlog {
     line_has_formed: Notify,
     /// Most bytes that clients may take up while they wait for the server.
     most: usize,
+    uploads: Mutex<Uploads>,
 }
 
 impl Backlog {
@@ -83,7 +90,12 @@ impl Backlog {
 
     /// Whether clients must be looked after at short intervals.
     pub fn needs_care(&self) -> bool {
-        self.is_short() || self.has_line()
+        self.is_short() || self.has_line() || self.uploads().waiting() > 0
+    }
+
+    /// Locks the passes for long writes. No other lock may be taken meanwhile.
+    pub(crate) fn uploads(&self) -> MutexGuard<'_, Uploads> {
+        self.uploads.lock()
     }
 
     /// Returns the `bytes` of an answer if it must wait in line. Answers up to [`LARGE_OUTPUT`], or up
@@ -214,6 +226,11 @@ impl Held {
         has_drained
     }
 
+    /// Whether the client's output may wait for a busy network, even if memory is short.
+    pub fn may_lag(&self, backlog: &Backlog, now: Time) -> bool {
+        now - self.progress <= NETWORK_PATIENCE && backlog.output.load(Ordering::Relaxed) <= LIMIT
+    }
+
     /// Whether this connection must go so that others have memory. `is_served_late` tells whether the
     /// client waits for the server, and not the server for the client.
     pub fn is_too_much(
@@ -225,7 +242,8 @@ impl Held {
         let patience = match self.output {
             // A request on its way over a network may pause for longer than a moment.
             0 if backlog.exceeds(backlog.most) => MOMENT,
-            0 => PATIENCE,
+            0 if backlog.exceeds(LIMIT) => PATIENCE,
+            0 => NETWORK_PATIENCE,
             _ if backlog.exceeds(LIMIT) => MOMENT,
             _ if backlog.has_line() => SHORT_PATIENCE,
             _ => PATIENCE,
@@ -332,6 +350,21 @@ mod tests {
             let must_go = slow.is_too_much(&backlog, at(millis + 250), || false);
             assert_eq!(must_go, !is_progress, "at {millis}");
         }
+    }
+
+    #[test]
+    fn a_busy_network_gets_ten_seconds_while_the_limit_holds() {
+        let backlog = Backlog::new(u64::MAX);
+        let (mut reading, mut sending) = (Held::default(), Held::default());
+        reading.output(&backlog, SMALL + 1, 0);
+        sending.input(&backlog, SHORT);
+        let may_stay = |millis| {
+            let must_go = sending.is_too_much(&backlog, at(millis), || false);
+            [reading.may_lag(&backlog, at(millis)), !must_go]
+        };
+        assert_eq!([10_000, 10_001].map(may_stay), [[true; 2], [false; 2]]);
+        Held::default().output(&backlog, LIMIT, 0);
+        assert_eq!(may_stay(2000), [false; 2]);
     }
 
     #[test]

@@ -12,6 +12,7 @@ mod memory;
 mod replies;
 mod serve;
 mod tls;
+mod upload;
 
 pub use serve::Serve;
 pub use tls::Protocol;
@@ -85,6 +86,8 @@ pub struct Wire {
     pub under_way: usize,
     /// Weighted bytes of its next write, if that waits in line or has room reserved; see [`Intake`].
     next_write: usize,
+    /// When its next request, a long write, first needed a [pass](crate::clients::uploads).
+    upload_since: Option<Time>,
     /// Bytes that are reserved for its next answer, which has waited for room.
     room: usize,
     /// Whether the task has frames to handle and waits for the connection to accept them.
@@ -119,6 +122,7 @@ impl Wire {
             held: Held::default(),
             under_way: 0,
             next_write: 0,
+            upload_since: None,
             room: 0,
             parked: false,
             is_incomplete: false,

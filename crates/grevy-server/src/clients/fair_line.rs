@@ -42,10 +42,20 @@ impl<T> FairLine<T> {
         self.jobs.insert((place, self.joined), job);
     }
 
+    /// Adds a job ahead of all that have a size.
+    pub fn push_ahead(&mut self, job: T) {
+        self.joined += 1;
+        self.jobs.insert((0, self.joined), job);
+    }
+
     /// Takes the next job.
     pub fn pop(&mut self) -> Option<T> {
         let ((place, _), job) = self.jobs.pop_first()?;
-        self.front = if self.jobs.is_empty() { 0 } else { place };
+        self.front = if self.jobs.is_empty() {
+            0
+        } else {
+            place.max(self.front)
+        };
         Some(job)
     }
 }

@@ -20,6 +20,7 @@ mod rush;
 pub mod shared;
 mod trickle;
 mod unsent;
+mod uploads;
 pub mod word;
 pub mod workers;
 

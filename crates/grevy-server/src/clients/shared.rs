@@ -113,6 +113,11 @@ impl Shared {
         }
     }
 
+    /// Number of connections whose next write waits in a line.
+    pub(crate) fn writers_in_line(&self) -> usize {
+        self.clients.intake.waiting() + self.backlog.uploads().waiting()
+    }
+
     /// Cleans up after a connection's task has ended.
     pub fn client_ended(&self, client: &Client) {
         // Bytes may have come after the last whole request.

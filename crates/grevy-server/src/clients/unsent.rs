@@ -1,7 +1,8 @@
-//! Asks the system how much of a socket's output the other end has not taken yet.
+//! Asks the system how much of a socket's output the other end has not taken yet, and why.
 //!
 //! Linux lets a full socket take more only after a third of its content has left, which may be over 1 MB. A client
-//! that read 1 MB a second therefore seemed not to read at all.
+//! that read 1 MB a second therefore seemed not to read at all. The same held for half of 1,000 clients that read 1 MB
+//! through one full link. Only the window that a client's system offers tells them from clients that do not read.
 
 use tokio::net::TcpStream;
 
@@ -32,6 +33,45 @@ pub fn unsent(_: &TcpStream) -> Option<u32> {
     None
 }
 
+/// Whether the other end has room for another packet. `false` if the system does not tell, as Linux before 5.4.
+#[cfg(target_os = "linux")]
+#[expect(
+    unsafe_code,
+    reason = "nothing safe asks for this; see above for what it saves"
+)]
+pub fn has_window(socket: &TcpStream) -> bool {
+    use std::ffi::{c_int, c_void};
+    use std::os::fd::AsRawFd as _;
+
+    /// From `tcp.h`.
+    const SOL_TCP: c_int = 6;
+    const TCP_INFO: c_int = 11;
+    /// Places of `tcpi_snd_mss` and `tcpi_snd_wnd` in `tcp_info`, in numbers of 32 bits.
+    const PACKET: usize = 4;
+    const WINDOW: usize = 57;
+    unsafe extern "C" {
+        fn getsockopt(
+            socket: c_int,
+            level: c_int,
+            name: c_int,
+            value: *mut c_void,
+            len: *mut u32,
+        ) -> c_int;
+    }
+    let mut info = [0_u32; WINDOW + 1];
+    let mut len = size_of_val(&info) as u32;
+    let value = info.as_mut_ptr().cast();
+    // SAFETY: the system writes `len` bytes at most, and any bytes are numbers. After an error, the zeros stay.
+    unsafe { getsockopt(socket.as_raw_fd(), SOL_TCP, TCP_INFO, value, &raw mut len) };
+    info[WINDOW] >= info[PACKET].max(1)
+}
+
+/// Returns `false`: only progress shows that a client reads.
+#[cfg(not(target_os = "linux"))]
+pub fn has_window(_: &TcpStream) -> bool {
+    false
+}
+
 #[cfg(all(
     test,
     target_os = "linux",
@@ -42,12 +82,30 @@ mod tests {
     use tokio::io::AsyncReadExt as _;
     use tokio::net::TcpListener;
 
-    #[tokio::test]
-    async fn unsent_bytes_are_counted_until_the_other_end_reads() {
+    async fn pair() -> (TcpStream, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let mut client = TcpStream::connect(address).await.unwrap();
-        let (server, _) = listener.accept().await.unwrap();
+        let client = TcpStream::connect(address).await.unwrap();
+        (client, listener.accept().await.unwrap().0)
+    }
+
+    #[tokio::test]
+    async fn the_window_closes_if_the_other_end_does_not_read() {
+        let (_client, server) = pair().await;
+        assert!(has_window(&server));
+        let fill = async {
+            while has_window(&server) {
+                let _ = server.try_write(&[0; 1 << 16]);
+                tokio::task::yield_now().await;
+            }
+        };
+        let patience = std::time::Duration::from_secs(60);
+        assert!(tokio::time::timeout(patience, fill).await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn unsent_bytes_are_counted_until_the_other_end_reads() {
+        let (mut client, server) = pair().await;
         assert_eq!(unsent(&server), Some(0));
         server.writable().await.unwrap();
         let written = std::iter::from_fn(|| server.try_write(&[0; 1 << 16]).ok()).sum();

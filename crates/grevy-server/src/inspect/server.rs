@@ -39,7 +39,7 @@ pub fn report(parts: &Parts) -> ServerReport {
         mode,
         stats: parts.stats.snapshot(),
         connections: parts.serving.clients.len(),
-        outstanding: outstanding + parts.serving.clients.intake.waiting(),
+        outstanding: outstanding + parts.serving.writers_in_line(),
         zxid,
         znodes,
         uptime_ms: parts.clock.time().millis(),

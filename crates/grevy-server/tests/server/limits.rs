@@ -153,6 +153,61 @@ fn check_intake(name: &str, at_once: bool, write: &[u8], room: usize) {
 }
 
 #[test]
+fn long_writes_stay_in_their_sockets_while_many_wait_in_the_server() {
+    let (server, gate) = TestServer::gated("uploads", "maxClientCnxns=0\n");
+    gate.omit_syncs();
+    let mut clients: Vec<_> = (0..100).map(|_| Client::connect(server.address)).collect();
+    let write = Client::set_frame("/", &vec![7; 1_000_000]);
+    gate.shut_for_logs();
+    let intake = &server.parts.serving.clients.intake;
+    // The writes to the log so far may have been slow.
+    intake.synced(std::time::Duration::ZERO);
+    let are_all_told = || server.word(b"srvr").contains("Outstanding: 100\n");
+    let received = std::thread::scope(|scope| {
+        for client in &mut clients {
+            scope.spawn(|| {
+                client
+                    .stream
+                    .write_all(&write)
+                    .expect("the server takes it");
+                let reply = ReplyHeader::decode(&mut Reader::new(&client.receive()));
+                assert_eq!(reply.expect("a reply").err, 0);
+            });
+        }
+        server.wait_until(are_all_told, "all wait");
+        let received = intake.waiting();
+        gate.set(false);
+        received
+    });
+    // 68 exceed 64 MiB.
+    assert_eq!(received, 68);
+}
+
+#[test]
+fn clients_that_stop_in_the_middle_of_long_writes_do_not_block_others() {
+    let server = TestServer::new("stalled-uploads", "maxClientCnxns=0\n");
+    let write = Client::set_frame("/", &vec![7; 1_000_000]);
+    let stall = |_| {
+        let mut client = Client::connect(server.address);
+        let begun = client.stream.write_all(&write[..200_000]);
+        begun.expect("the server takes it");
+        client
+    };
+    let mut stalled: Vec<_> = (0..100).map(stall).collect();
+    let data = vec![8; 1_000_000];
+    assert_eq!(
+        Client::connect(server.address).set("/", &data),
+        ErrorCode::Ok
+    );
+    for client in &mut stalled {
+        let finished = client.stream.write_all(&write[200_000..]);
+        finished.expect("the server takes it");
+        let reply = ReplyHeader::decode(&mut Reader::new(&client.receive()));
+        assert_eq!(reply.expect("a reply").err, 0);
+    }
+}
+
+#[test]
 fn programs_that_speak_another_protocol_are_turned_away() {
     let server = TestServer::new("strangers", "admin.serverPort=8099\n");
     let answer = |bytes: &[u8]| {

@@ -2,6 +2,7 @@
 
 use super::{Client, SLICE, Wire, apart, replies};
 use crate::clients::shared::Shared;
+use crate::clients::uploads::{self, Upload};
 use crate::stats::Batch;
 use crate::watch_lock::WatchLock;
 use bytes::Buf as _;
@@ -411,6 +412,16 @@ fn first_frame(bytes: &[u8], limit: usize) -> Result<Option<&[u8]>, i32> {
         Ok(length) if length <= limit => Ok(rest.get(..length)),
         _ => Err(len),
     }
+}
+
+/// The first frame, if that is a long write of which a part is missing.
+pub(super) fn long_write(bytes: &[u8]) -> Option<Upload> {
+    let (prefix, frame) = bytes.split_first_chunk()?;
+    let len = PREFIX + usize::try_from(i32::from_be_bytes(*prefix)).ok()?;
+    let received = bytes.len();
+    let is_long = len >= uploads::LONG && received < len;
+    let is_write = OpCode::from_wire(operation(frame)).is_some_and(OpCode::is_change);
+    (is_long && is_write).then_some(Upload { len, received })
 }
 
 /// The wire value of a request's operation; 0 if the frame is too short to have one.

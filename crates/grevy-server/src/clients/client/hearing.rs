@@ -44,7 +44,8 @@ impl Client {
             return wire.held.last_progress();
         }
         let awaits_answers = wire.parked && wire.conn.outstanding() > 0;
-        match awaits_answers || self.is_held_back() || self.is_paused() {
+        let awaits_pass = wire.upload_since.is_some();
+        match awaits_answers || awaits_pass || self.is_held_back() || self.is_paused() {
             true => self.shared.clock.time(),
             false => Time(0),
         }

@@ -7,7 +7,7 @@
 use super::{Client, Wire};
 use crate::clients::backlog::LARGE_OUTPUT;
 use crate::clients::trickle;
-use crate::clients::unsent::unsent;
+use crate::clients::unsent::{has_window, unsent};
 use grevy_node::connection::CloseReason;
 use rustix::event::{PollFd, PollFlags, Timespec};
 use std::sync::atomic::Ordering;
@@ -70,7 +70,9 @@ impl Client {
         }
         // Begins first, because it may end at any moment.
         self.is_in_line.store(true, Ordering::Relaxed);
-        let due = self.shared.clock.time() + trickle::patience(wire.conn.timeout());
+        let since = wire.upload_since;
+        let due = since.unwrap_or_else(|| self.shared.clock.time())
+            + trickle::patience(wire.conn.timeout());
         let waits = intake.wait_until(self.id, bytes, due);
         match waits {
             true => wire.next_write = bytes,
@@ -87,9 +89,10 @@ impl Client {
         }
     }
 
-    /// Leaves the line, or gives back the room reserved for the next write.
+    /// Leaves the lines for writes, or gives back the room reserved for the next write.
     #[inline]
     pub fn leave_line(&self, wire: &mut Wire) {
+        self.end_upload(wire);
         let bytes = std::mem::take(&mut wire.next_write);
         // Clients that were taken out of the line have room.
         if bytes > 0 && !self.is_in_line.swap(false, Ordering::AcqRel) {
@@ -128,7 +131,7 @@ impl Client {
     }
 
     /// Ends the connection if memory is short and its client takes up more than its share. Clients that
-    /// wait for the server are left alone.
+    /// wait for the server or the network are left alone.
     pub fn enforce_share(&self, wire: &mut Wire) {
         let backlog = &self.shared.backlog;
         if !backlog.is_short() || self.is_paused() || self.aborted.load(Ordering::Relaxed) {
@@ -140,7 +143,9 @@ impl Client {
         }
         let now = self.shared.clock.time();
         let is_served_late = || match has_output {
-            true => self.takes_more(),
+            true => {
+                self.takes_more() || wire.held.may_lag(backlog, now) && has_window(&self.socket)
+            }
             false => {
                 wire.parked || self.awaits_turn.load(Ordering::Relaxed) || self.has_unreceived()
             }
@@ -148,13 +153,24 @@ impl Client {
         let is_too_much = wire.held.is_too_much(backlog, now, is_served_late);
         if is_too_much && !(has_output && self.look_at_socket(wire)) {
             let reason = CloseReason::OutputLimit(wire.held.bytes());
-            self.tell_closing(&reason);
+            match has_output {
+                true => self.tell_closing(&reason),
+                false => self.tell_unfinished(&reason, wire.held.bytes()),
+            }
             wire.conn.close(reason);
             *wire.conn.output() = Vec::new();
             wire.sent = 0;
             self.hold_output(wire, 0);
             self.abort();
         }
+    }
+
+    fn tell_unfinished(&self, reason: &CloseReason, bytes: usize) {
+        let line = format_args!(
+            "closing connection: memory for clients is short, and an unfinished request takes up {bytes} bytes peer={}",
+            self.peer
+        );
+        self.shared.farewells.tell(reason, line);
     }
 
     /// Notes how much waits in the full socket. Returns whether the client has read from there.

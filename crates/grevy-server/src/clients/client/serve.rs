@@ -1,6 +1,6 @@
 //! The task of a connection: receives bytes, has frames handled, and sends replies.
 
-use super::frames::{CONNECT_LIMIT, Next, takes_frames};
+use super::frames::{CONNECT_LIMIT, Next, long_write, takes_frames};
 use super::{Client, Protocol, Sent, Wire, replies};
 use crate::clients::busy::Busyness;
 use crate::clients::rush;
@@ -208,6 +208,9 @@ impl Serve {
             if self.state != State::Draining && !self.is_receptive() {
                 return Poll::Pending;
             }
+            if self.unhandled.is_some() {
+                ready!(self.poll_pass(cx))?;
+            }
             self.client.is_receiving.store(true, Ordering::Release);
             let received = self.poll_receive(cx);
             self.client.is_receiving.store(false, Ordering::Release);
@@ -253,6 +256,7 @@ impl Serve {
                 if std::mem::take(&mut wire.room) > 0 {
                     self.client.account(&mut wire);
                 }
+                self.client.end_upload(&mut wire);
                 let has_room = wire.next_write > 0 && !self.client.is_in_line();
                 if has_room {
                     self.client.leave_line(&mut wire);
@@ -349,9 +353,10 @@ impl Serve {
         };
         if handled < bytes.len() {
             let unhandled = self.unhandled.get_or_insert_default();
-            unhandled.extend_from_slice(&bytes[handled..]);
+            append(unhandled, &bytes[handled..]);
             let mut wire = self.client.wire();
             wire.is_incomplete = true;
+            self.client.note_upload(&wire, unhandled.len(), now);
             // A buffer that is counted already may be nearly empty. Its client has made progress all the same.
             if unhandled.len() > READ_BUFFER || wire.held.has_input() {
                 drop(wire);
@@ -452,6 +457,17 @@ impl Future for Serve {
             }
         }
     }
+}
+
+/// Appends received bytes. The buffer doubles as usual, but hardly beyond the end of a long write.
+fn append(unhandled: &mut Vec<u8>, bytes: &[u8]) {
+    if let Some(upload) = long_write(unhandled)
+        && unhandled.len() + bytes.len() > unhandled.capacity()
+        && unhandled.capacity() * 2 > upload.len
+    {
+        unhandled.reserve_exact(upload.len - upload.received + READ_BUFFER);
+    }
+    unhandled.extend_from_slice(bytes);
 }
 
 /// How long a connection has been served without a pause.

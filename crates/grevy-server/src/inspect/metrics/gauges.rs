@@ -337,7 +337,7 @@ pub fn read(parts: &Parts) -> Vec<(&'static Info, Value)> {
         ..Seen::default()
     };
     parts.driver.look_at_node(|node| {
-        seen.outstanding = node.outstanding() + parts.serving.clients.intake.waiting();
+        seen.outstanding = node.outstanding() + parts.serving.writers_in_line();
         seen.local_sessions = node.local_clock().len();
     });
     // No other lock than that of the watches may be taken while the tree is locked.

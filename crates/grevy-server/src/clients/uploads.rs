@@ -1,0 +1,205 @@
+//! Limits the long writes that are being received, or wait to be handled.
+//!
+//! A write must be whole before it frees any memory. A thousand clients that send one at the same time would all be
+//! half done. A connection therefore needs a pass to go on with a long write. Without one, the rest stays in the socket.
+//!
+//! A client that sends too slowly loses its pass to the next in line, and asks again when more bytes come. If it
+//! had made progress, it then goes first: its part takes up memory, and a busy network stops every sender at times.
+
+use super::fair_line::FairLine;
+use grevy_node::{ClientId, Time};
+use hashbrown::{HashMap, HashSet};
+use std::task::Waker;
+use std::time::Duration;
+
+/// Writes need a pass from this length on, in bytes.
+pub const LONG: usize = 64 << 10;
+/// No further pass is given while the writes that have one are this long together, in bytes.
+const ROOM: usize = 64 << 20;
+/// Fewest bytes that count as progress.
+const STEP: usize = 32 << 10;
+/// Time without progress after which a pass goes to the next in line. TCP needs 200 ms to send a lost packet again.
+const PATIENCE: Duration = Duration::from_millis(300);
+
+/// A long write that has begun to arrive.
+#[derive(Debug, Clone, Copy)]
+pub struct Upload {
+    /// Bytes of the whole request.
+    pub len: usize,
+    /// Bytes that have arrived.
+    pub received: usize,
+}
+
+/// A write that may be received.
+#[derive(Debug)]
+struct Pass {
+    /// The write as it was at the time `since`.
+    upload: Upload,
+    /// The time of the last progress, or the begin of the pass.
+    since: Time,
+    has_progressed: bool,
+}
+
+/// The passes, and the connections that wait for one.
+#[derive(Debug, Default)]
+pub struct Uploads {
+    passes: HashMap<ClientId, Pass>,
+    /// Length of all writes with a pass, in bytes.
+    bytes: usize,
+    /// Connections that have lost a pass with which they had made progress.
+    interrupted: HashSet<ClientId>,
+    /// The order of those who wait. May name connections that have left.
+    line: FairLine<ClientId>,
+    waiting: HashMap<ClientId, (Upload, Waker)>,
+}
+
+impl Uploads {
+    /// Number of connections that wait for a pass.
+    pub fn waiting(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// Returns whether the connection may receive more of its write. If not, it waits in line until it is woken.
+    pub fn ask(&mut self, id: ClientId, upload: Upload, waker: &Waker, now: Time) -> bool {
+        if self.passes.contains_key(&id) || self.waiting.contains_key(&id) {
+            return self.passes.contains_key(&id);
+        }
+        let goes_first = self.interrupted.remove(&id);
+        if self.bytes < ROOM {
+            self.give(id, upload, now);
+            return true;
+        }
+        match goes_first {
+            true => self.line.push_ahead(id),
+            false => self.line.push(id, upload.len - upload.received),
+        }
+        self.waiting.insert(id, (upload, waker.clone()));
+        false
+    }
+
+    /// Notes how many bytes of a connection's write have arrived by now.
+    pub fn received(&mut self, id: ClientId, bytes: usize, now: Time) {
+        if let Some(pass) = self.passes.get_mut(&id)
+            && bytes >= pass.upload.len.min(pass.upload.received + STEP)
+        {
+            pass.upload.received = bytes;
+            pass.since = now;
+            pass.has_progressed = true;
+        }
+    }
+
+    /// Ends a connection's pass, or its wait for one.
+    pub fn end(&mut self, id: ClientId, now: Time) {
+        self.waiting.remove(&id);
+        self.interrupted.remove(&id);
+        if let Some(pass) = self.passes.remove(&id) {
+            self.bytes -= pass.upload.len;
+            self.let_in(now);
+        }
+    }
+
+    /// Gives the passes of slow senders to those who wait.
+    pub fn pass_over_slow(&mut self, now: Time) {
+        if self.waiting.is_empty() {
+            return;
+        }
+        let is_slow = |_: &ClientId, pass: &mut Pass| {
+            pass.upload.received < pass.upload.len && now - pass.since > PATIENCE
+        };
+        for (id, pass) in self.passes.extract_if(is_slow) {
+            self.bytes -= pass.upload.len;
+            if pass.has_progressed {
+                self.interrupted.insert(id);
+            }
+        }
+        self.let_in(now);
+    }
+
+    fn let_in(&mut self, now: Time) {
+        while self.bytes < ROOM
+            && let Some(id) = self.line.pop()
+        {
+            if let Some((upload, waker)) = self.waiting.remove(&id) {
+                self.give(id, upload, now);
+                waker.wake();
+            }
+        }
+    }
+
+    fn give(&mut self, id: ClientId, upload: Upload, now: Time) {
+        self.bytes += upload.len;
+        let pass = Pass {
+            upload,
+            since: now,
+            has_progressed: false,
+        };
+        self.passes.insert(id, pass);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(millis: u64) -> Time {
+        Time(millis * 1000)
+    }
+
+    fn ask(uploads: &mut Uploads, id: u32, len: usize) -> bool {
+        let upload = Upload { len, received: 0 };
+        uploads.ask(ClientId(id), upload, Waker::noop(), at(0))
+    }
+
+    fn holders(uploads: &Uploads) -> Vec<u32> {
+        let mut ids: Vec<_> = uploads.passes.keys().map(|id| id.0).collect();
+        ids.sort_unstable();
+        ids
+    }
+
+    #[test]
+    fn writes_wait_for_room_and_shorter_ones_go_first() {
+        let mut uploads = Uploads::default();
+        let writes = [(1, 2 * ROOM), (2, ROOM), (3, ROOM), (4, ROOM), (5, LONG)];
+        let admitted = writes.map(|(id, len)| ask(&mut uploads, id, len));
+        assert_eq!(admitted, [true, false, false, false, false]);
+        // A connection that asks again keeps its one place, and one that leaves keeps none.
+        assert!(!ask(&mut uploads, 2, ROOM));
+        uploads.end(ClientId(3), at(0));
+        assert_eq!(uploads.waiting(), 3);
+        for (ends, expected) in [(1, &[2, 5][..]), (2, &[4, 5]), (5, &[4]), (4, &[])] {
+            uploads.end(ClientId(ends), at(0));
+            assert_eq!(holders(&uploads), expected);
+        }
+        assert_eq!((uploads.bytes, uploads.line.len()), (0, 0));
+    }
+
+    #[test]
+    fn only_a_slow_sender_loses_its_pass_and_only_if_others_wait() {
+        let mut uploads = Uploads::default();
+        let len = ROOM / 4;
+        assert!((1..=4).all(|id| ask(&mut uploads, id, len)));
+        for (id, bytes, millis) in [(1, len, 0), (2, STEP, 900), (3, STEP - 1, 900)] {
+            uploads.received(ClientId(id), bytes, at(millis));
+        }
+        uploads.pass_over_slow(at(1000));
+        assert_eq!(holders(&uploads), [1, 2, 3, 4]);
+        assert!(!ask(&mut uploads, 5, ROOM));
+        uploads.pass_over_slow(at(1000));
+        assert_eq!(holders(&uploads), [1, 2, 5]);
+        assert!(!ask(&mut uploads, 3, len));
+    }
+
+    #[test]
+    fn an_interrupted_sender_goes_first_only_after_progress() {
+        for (bytes, next) in [(STEP, 1), (STEP - 1, 3)] {
+            let mut uploads = Uploads::default();
+            let admitted = [1, 2, 3].map(|id| ask(&mut uploads, id, ROOM));
+            assert_eq!(admitted, [true, false, false]);
+            uploads.received(ClientId(1), bytes, at(0));
+            uploads.pass_over_slow(at(1000));
+            assert!(!ask(&mut uploads, 1, ROOM));
+            uploads.end(ClientId(2), at(1000));
+            assert_eq!(holders(&uploads), [next]);
+        }
+    }
+}

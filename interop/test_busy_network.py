@@ -1,0 +1,76 @@
+"""Many clients that read or write large values through one link, which loses packets because it is full."""
+
+import ctypes
+import os
+import subprocess
+
+import pytest
+
+from harness import records
+from harness.jute import int32
+from harness.pods import CLONE_NEWNET
+from harness.wire import Op, Wire, frame, read_header
+from test_memory import GET_VALUE, MIB, memory
+from test_robustness import Crowd, raise_file_limit
+
+CLIENTS = 500
+VALUE = bytes(1_000_000)
+SET_VALUE = frame(int32(1) + int32(Op.SET_DATA) + records.set_data("/value", VALUE))
+
+
+@pytest.fixture
+def own_network():
+    """Moves this thread, and the processes that it starts, into a network of their own."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    with open("/proc/thread-self/ns/net") as before:
+        if libc.unshare(CLONE_NEWNET) != 0:
+            pytest.skip(f"no network namespace could be made: {os.strerror(ctypes.get_errno())}")
+        try:
+            subprocess.run(["ip", "link", "set", "lo", "up", "mtu", "1500"], check=True)
+            yield
+        finally:
+            assert libc.setns(before.fileno(), CLONE_NEWNET) == 0
+
+
+@pytest.fixture
+def server(own_network, new_server):
+    server = new_server(config={"maxSessionTimeout": "200000"})
+    if server.kind == "java":
+        pytest.skip("a JVM keeps its heap")
+    raise_file_limit(CLIENTS + 300)
+    server.start()
+    with Wire(server.port) as wire:
+        wire.connect()
+        wire.ok(Op.CREATE, records.create("/value", VALUE))
+    return server
+
+
+@pytest.fixture
+def crowd(server):
+    """Clients that have their sessions. From then on, the link carries 500 Mbit a second."""
+    crowd = Crowd(server.port)
+    for number in range(CLIENTS):
+        crowd.add(number, frame(records.connect(timeout=200_000)))
+    crowd.receive_all()
+    limit = ["tc", "qdisc", "add", "dev", "lo", "root", "tbf", "rate", "500mbit", "burst", "64k", "limit", "1m"]
+    limited = subprocess.run(limit, capture_output=True, text=True, check=False)
+    if limited.returncode != 0:
+        pytest.skip(f"this system cannot limit a link: {limited.stderr.strip()}")
+    yield crowd
+    crowd.close()
+
+
+@pytest.mark.alone
+@pytest.mark.timeout(300)
+def test_all_readers_get_a_large_value(server, crowd):
+    crowd.send_all(lambda number: GET_VALUE)
+    assert all(len(payload) > len(VALUE) for payload in crowd.receive_all())
+    assert memory(server, "VmHWM") < 256 * MIB
+
+
+@pytest.mark.alone
+@pytest.mark.timeout(300)
+def test_all_writers_store_a_large_value(server, crowd):
+    crowd.send_in_turns(SET_VALUE, 100_000)
+    assert all(read_header(payload).err == 0 for payload in crowd.receive_all())
+    assert memory(server, "VmHWM") < 256 * MIB
