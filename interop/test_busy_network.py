@@ -47,12 +47,12 @@ def server(own_network, new_server):
 
 @pytest.fixture
 def crowd(server):
-    """Clients that have their sessions. From then on, the link carries 500 Mbit a second."""
+    """Clients that have their sessions. From then on, the link carries 1 Gbit a second."""
     crowd = Crowd(server.port)
     for number in range(CLIENTS):
         crowd.add(number, frame(records.connect(timeout=200_000)))
     crowd.receive_all()
-    limit = ["tc", "qdisc", "add", "dev", "lo", "root", "tbf", "rate", "500mbit", "burst", "64k", "limit", "1m"]
+    limit = ["tc", "qdisc", "add", "dev", "lo", "root", "tbf", "rate", "1gbit", "burst", "64k", "limit", "1m"]
     limited = subprocess.run(limit, capture_output=True, text=True, check=False)
     if limited.returncode != 0:
         pytest.skip(f"this system cannot limit a link: {limited.stderr.strip()}")
@@ -70,7 +70,7 @@ def test_all_readers_get_a_large_value(server, crowd):
 
 @pytest.mark.alone
 @pytest.mark.timeout(300)
-def test_all_writers_store_a_large_value(server, crowd):
-    crowd.send_in_turns(SET_VALUE, 100_000)
-    assert all(read_header(payload).err == 0 for payload in crowd.receive_all())
+def test_all_writers_store_large_values(server, crowd):
+    crowd.send_in_turns(SET_VALUE * 2, 100_000)
+    assert all(read_header(payload).err == 0 for payload in crowd.receive_all(each=2))
     assert memory(server, "VmHWM") < 256 * MIB

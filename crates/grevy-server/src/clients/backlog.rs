@@ -115,7 +115,12 @@ impl Backlog {
         }
     }
 
-    /// Waits until the first connection has joined the line.
+    /// Tells whoever looks after clients that a connection waits for a pass.
+    pub(crate) fn ask_for_care(&self) {
+        self.line_has_formed.notify_one();
+    }
+
+    /// Waits until a connection has joined a line.
     pub async fn line_forms(&self) {
         self.line_has_formed.notified().await;
     }
@@ -242,7 +247,7 @@ impl Held {
         let patience = match self.output {
             // A request on its way over a network may pause for longer than a moment.
             0 if backlog.exceeds(backlog.most) => MOMENT,
-            0 if backlog.exceeds(LIMIT) => PATIENCE,
+            0 if backlog.exceeds(LIMIT.max(backlog.most / 2)) => PATIENCE,
             0 => NETWORK_PATIENCE,
             _ if backlog.exceeds(LIMIT) => MOMENT,
             _ if backlog.has_line() => SHORT_PATIENCE,
@@ -364,6 +369,8 @@ mod tests {
         };
         assert_eq!([10_000, 10_001].map(may_stay), [[true; 2], [false; 2]]);
         Held::default().output(&backlog, LIMIT, 0);
+        assert_eq!(may_stay(2000), [false, true]);
+        Held::default().input(&backlog, SHORT);
         assert_eq!(may_stay(2000), [false; 2]);
     }
 

@@ -5,6 +5,7 @@
 //!
 //! A client that sends too slowly loses its pass to the next in line, and asks again when more bytes come. If it
 //! had made progress, it then goes first: its part takes up memory, and a busy network stops every sender at times.
+//! Senders that are steady but slow take turns, as long as their parts take up little memory.
 
 use super::fair_line::FairLine;
 use grevy_node::{ClientId, Time};
@@ -20,6 +21,14 @@ const ROOM: usize = 64 << 20;
 const STEP: usize = 32 << 10;
 /// Time without progress after which a pass goes to the next in line. TCP needs 200 ms to send a lost packet again.
 const PATIENCE: Duration = Duration::from_millis(300);
+/// The same time while other writes become whole. The network is busy then, and further senders would only fill it more.
+const LONG_PATIENCE: Duration = Duration::from_secs(3);
+/// The same time while no write makes progress. The network is idle then, and the senders have stopped.
+const SHORT_PATIENCE: Duration = Duration::from_millis(30);
+/// Time after which even a steady sender gives way to those who wait.
+const TURN: Duration = Duration::from_secs(1);
+/// No turn ends while the parts of those who wait have this many bytes.
+const PARTS: usize = ROOM / 2;
 
 /// A long write that has begun to arrive.
 #[derive(Debug, Clone, Copy)]
@@ -37,6 +46,7 @@ struct Pass {
     upload: Upload,
     /// The time of the last progress, or the begin of the pass.
     since: Time,
+    begun: Time,
     has_progressed: bool,
 }
 
@@ -46,6 +56,10 @@ pub struct Uploads {
     passes: HashMap<ClientId, Pass>,
     /// Length of all writes with a pass, in bytes.
     bytes: usize,
+    /// When a write last made progress.
+    last_progress: Time,
+    /// When a write last became whole.
+    last_whole: Option<Time>,
     /// Connections that have lost a pass with which they had made progress.
     interrupted: HashSet<ClientId>,
     /// The order of those who wait. May name connections that have left.
@@ -71,7 +85,7 @@ impl Uploads {
         }
         match goes_first {
             true => self.line.push_ahead(id),
-            false => self.line.push(id, upload.len - upload.received),
+            false => self.line.push(id, upload.len),
         }
         self.waiting.insert(id, (upload, waker.clone()));
         false
@@ -85,6 +99,10 @@ impl Uploads {
             pass.upload.received = bytes;
             pass.since = now;
             pass.has_progressed = true;
+            self.last_progress = now;
+            if bytes >= pass.upload.len {
+                self.last_whole = Some(now);
+            }
         }
     }
 
@@ -103,16 +121,34 @@ impl Uploads {
         if self.waiting.is_empty() {
             return;
         }
-        let is_slow = |_: &ClientId, pass: &mut Pass| {
-            pass.upload.received < pass.upload.len && now - pass.since > PATIENCE
-        };
-        for (id, pass) in self.passes.extract_if(is_slow) {
-            self.bytes -= pass.upload.len;
-            if pass.has_progressed {
-                self.interrupted.insert(id);
+        let mut parts: usize = self.waiting.values().map(|(it, _)| it.received).sum();
+        let patience = self.patience(now);
+        self.passes.retain(|id, pass| {
+            let has_stalled = now - pass.since > patience.min(PATIENCE);
+            let gives_way = match has_stalled {
+                true => now - pass.since > patience,
+                false => now - pass.begun > TURN && parts < PARTS,
+            };
+            if !gives_way || pass.upload.received >= pass.upload.len {
+                return true;
             }
-        }
+            if has_stalled && pass.has_progressed {
+                self.interrupted.insert(*id);
+            }
+            parts += pass.upload.received;
+            self.bytes -= pass.upload.len;
+            false
+        });
         self.let_in(now);
+    }
+
+    /// The time without progress after which a pass is lost, as things stand.
+    fn patience(&self, now: Time) -> Duration {
+        match self.last_whole {
+            _ if now - self.last_progress > SHORT_PATIENCE => SHORT_PATIENCE,
+            Some(whole) if now - whole <= PATIENCE => LONG_PATIENCE,
+            _ => PATIENCE,
+        }
     }
 
     fn let_in(&mut self, now: Time) {
@@ -131,6 +167,7 @@ impl Uploads {
         let pass = Pass {
             upload,
             since: now,
+            begun: now,
             has_progressed: false,
         };
         self.passes.insert(id, pass);
@@ -178,7 +215,7 @@ mod tests {
         let mut uploads = Uploads::default();
         let len = ROOM / 4;
         assert!((1..=4).all(|id| ask(&mut uploads, id, len)));
-        for (id, bytes, millis) in [(1, len, 0), (2, STEP, 900), (3, STEP - 1, 900)] {
+        for (id, bytes, millis) in [(1, len, 0), (2, STEP, 990), (3, STEP - 1, 990)] {
             uploads.received(ClientId(id), bytes, at(millis));
         }
         uploads.pass_over_slow(at(1000));
@@ -187,6 +224,45 @@ mod tests {
         uploads.pass_over_slow(at(1000));
         assert_eq!(holders(&uploads), [1, 2, 5]);
         assert!(!ask(&mut uploads, 3, len));
+    }
+
+    #[test]
+    fn a_stalled_sender_gets_more_time_while_other_writes_become_whole() {
+        let mut uploads = Uploads::default();
+        let admitted = [1, 2, 3].map(|id| ask(&mut uploads, id, ROOM / 2));
+        assert_eq!(admitted, [true, true, false]);
+        uploads.received(ClientId(1), ROOM / 2, at(2990));
+        for (millis, expected) in [(3000, [1, 2]), (3001, [1, 3])] {
+            uploads.pass_over_slow(at(millis));
+            assert_eq!(holders(&uploads), expected);
+        }
+    }
+
+    #[test]
+    fn stalled_senders_give_way_after_a_moment_if_nobody_makes_progress() {
+        let mut uploads = Uploads::default();
+        let admitted = [1, 2, 3].map(|id| ask(&mut uploads, id, ROOM));
+        assert_eq!(admitted, [true, false, false]);
+        for (millis, holder) in [(30, 1), (31, 2), (61, 2), (62, 3)] {
+            uploads.pass_over_slow(at(millis));
+            assert_eq!(holders(&uploads), [holder]);
+        }
+    }
+
+    #[test]
+    fn steady_senders_take_turns_while_the_waiting_parts_are_small() {
+        for (received, next) in [(0, 2), (PARTS, 1)] {
+            let mut uploads = Uploads::default();
+            assert!(ask(&mut uploads, 1, ROOM));
+            let len = ROOM;
+            let upload = Upload { len, received };
+            assert!(!uploads.ask(ClientId(2), upload, Waker::noop(), at(0)));
+            for (millis, holder) in [(1000, 1), (1001, next)] {
+                uploads.received(ClientId(1), millis * STEP, at(millis as u64));
+                uploads.pass_over_slow(at(millis as u64));
+                assert_eq!(holders(&uploads), [holder]);
+            }
+        }
     }
 
     #[test]

@@ -46,6 +46,8 @@ impl Client {
             .stream
             .set_read_timeout(Some(PATIENCE))
             .expect("a time limit");
+        let patience = client.stream.set_write_timeout(Some(PATIENCE));
+        patience.expect("a time limit");
         let answer = client.receive();
         let response = ConnectResponse::decode(&mut Reader::new(&answer)).expect("a response");
         client.session = response.session;

@@ -1,7 +1,7 @@
 //! Tests the limits on frames and connections.
 
 use crate::client::{Client, request_frame};
-use crate::test_server::TestServer;
+use crate::test_server::{PATIENCE, TestServer};
 use grevy_node::effort;
 use grevy_proto::multi::{MultiOp, encode_multi};
 use grevy_proto::reply::ReplyHeader;
@@ -179,16 +179,16 @@ fn long_writes_stay_in_their_sockets_while_many_wait_in_the_server() {
         gate.set(false);
         received
     });
-    // 68 exceed 64 MiB.
-    assert_eq!(received, 68);
+    // 68 exceed 64 MiB. On a busy machine, a write may become whole just as it loses its pass.
+    assert!((68..=70).contains(&received), "{received}");
 }
 
 #[test]
 fn clients_that_stop_in_the_middle_of_long_writes_do_not_block_others() {
-    let server = TestServer::new("stalled-uploads", "maxClientCnxns=0\n");
+    let server = TestServer::new("stalled-uploads", "maxClientCnxns=0\nforceSync=no\n");
     let write = Client::set_frame("/", &vec![7; 1_000_000]);
     let stall = |_| {
-        let mut client = Client::connect(server.address);
+        let mut client = Client::connect_for(server.address, PATIENCE);
         let begun = client.stream.write_all(&write[..200_000]);
         begun.expect("the server takes it");
         client

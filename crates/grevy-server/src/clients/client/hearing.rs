@@ -1,7 +1,7 @@
 //! Finds signs of life of a client whose requests the server has not handled yet.
 //!
 //! Pings wait behind the client's other requests. New bytes in the socket therefore count as well. A full socket
-//! takes no pings at all. Its client counts as alive while it waits for the server, and whenever it reads.
+//! takes no pings at all. Its client counts as alive, unless the socket is full because the client does not read.
 
 use super::{Client, Wire};
 use grevy_node::Time;
@@ -39,15 +39,10 @@ impl Client {
 
     /// The last time at which a client with a full socket counted as alive.
     fn alive_without_pings(&self, wire: &mut Wire) -> Time {
-        if wire.held.has_output() {
-            self.look_at_socket(wire);
-            return wire.held.last_progress();
+        if !wire.has_output() || self.takes_more() {
+            return self.shared.clock.time();
         }
-        let awaits_answers = wire.parked && wire.conn.outstanding() > 0;
-        let awaits_pass = wire.upload_since.is_some();
-        match awaits_answers || awaits_pass || self.is_held_back() || self.is_paused() {
-            true => self.shared.clock.time(),
-            false => Time(0),
-        }
+        self.look_at_socket(wire);
+        wire.held.last_progress()
     }
 }

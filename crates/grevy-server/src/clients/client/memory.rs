@@ -179,7 +179,7 @@ impl Client {
     }
 
     /// Whether the socket has room for more output.
-    fn takes_more(&self) -> bool {
+    pub(super) fn takes_more(&self) -> bool {
         let mut socket = [PollFd::new(&self.socket, PollFlags::OUT)];
         let polled = rustix::event::poll(&mut socket, Some(&Timespec::default()));
         polled.is_ok() && socket[0].revents().contains(PollFlags::OUT)

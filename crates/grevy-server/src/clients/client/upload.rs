@@ -8,7 +8,7 @@ use std::task::{Context, Poll, ready};
 
 impl Serve {
     /// Waits until more bytes may be received. A connection asks for a pass only once bytes have come.
-    pub(super) fn poll_pass(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    pub(super) fn poll_pass(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Some(upload) = self.unhandled.as_ref().and_then(|bytes| long_write(bytes)) else {
             return Poll::Ready(Ok(()));
         };
@@ -16,11 +16,19 @@ impl Serve {
         ready!(client.socket.poll_read_ready(cx))?;
         let now = client.shared.clock.time();
         client.wire().upload_since.get_or_insert(now);
-        let mut uploads = client.shared.backlog.uploads();
-        match uploads.ask(client.id, upload, cx.waker(), now) {
-            true => Poll::Ready(Ok(())),
-            false => Poll::Pending,
+        let backlog = &client.shared.backlog;
+        if backlog.uploads().ask(client.id, upload, cx.waker(), now) {
+            return Poll::Ready(Ok(()));
         }
+        backlog.ask_for_care();
+        // The buffer may still be as large as the write before.
+        if let Some(bytes) = &mut self.unhandled
+            && bytes.capacity() > 3 * bytes.len()
+        {
+            bytes.shrink_to_fit();
+            self.account();
+        }
+        Poll::Pending
     }
 }
 
