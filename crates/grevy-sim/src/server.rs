@@ -579,6 +579,9 @@ impl Shell for Call<'_> {
     }
 
     fn apply_committed(&mut self) {
+        while let Some(output) = self.node().and_then(Node::poll_ahead) {
+            self.carry_out(output);
+        }
         let server = &mut *self.server;
         if let Some(run) = &mut server.run {
             let mut between = Between {
