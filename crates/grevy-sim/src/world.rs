@@ -297,6 +297,10 @@ impl World {
         trace!(self.ctx.trace, self.ctx.schedule.now(), "all is healed");
         self.ctx.options.faults = Faults::NONE;
         for server in &mut self.servers {
+            // The power may have failed at an operation whose error nobody looks at.
+            if server.is_up() {
+                server.power_is_off(&mut self.ctx);
+            }
             server.heal();
             if std::mem::take(&mut server.stays_down) {
                 self.ctx

@@ -72,7 +72,7 @@ impl Server {
     }
 
     /// Carries out an arranged power cut if its disk operation has come. Returns whether it did.
-    pub(super) fn power_is_off(&mut self, ctx: &mut Context) -> bool {
+    pub(crate) fn power_is_off(&mut self, ctx: &mut Context) -> bool {
         match self.crash_at {
             Some(at) if self.disk.ops() >= at => {
                 ctx.counts.fault("power cut at a disk operation");
@@ -156,5 +156,31 @@ impl Server {
             self.random.between(1_000, 500_000),
             Event::Start(self.index),
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::options::{Faults, Options};
+    use crate::run::play;
+    use crate::server::Server;
+    use grevy_storage::Disk as _;
+    use std::time::Duration;
+
+    #[test]
+    fn a_power_cut_that_nobody_has_noticed_is_carried_out_when_all_is_healed() {
+        let options = Options {
+            faults: Faults::NONE,
+            ..Options::alone(1)
+        };
+        let outcome = play(options, |world| {
+            world.run_for(Duration::from_secs(1));
+            let server = &mut world.servers[0];
+            server.crash_at = Some(server.disk.ops());
+            server.disk.crash_at(server.disk.ops());
+            assert!(server.disk.sync_dir(&Server::dirs().data).is_err());
+            world.end();
+        });
+        assert!(outcome.violations.is_empty(), "{}", outcome.failure());
     }
 }
