@@ -2,6 +2,7 @@
 
 import ctypes
 import os
+import shutil
 import subprocess
 
 import pytest
@@ -21,6 +22,8 @@ SET_VALUE = frame(int32(1) + int32(Op.SET_DATA) + records.set_data("/value", VAL
 @pytest.fixture
 def own_network():
     """Moves this thread, and the processes that it starts, into a network of their own."""
+    if not (shutil.which("ip") and shutil.which("tc")):
+        pytest.skip("needs ip and tc, from Debian's iproute2")
     libc = ctypes.CDLL(None, use_errno=True)
     with open("/proc/thread-self/ns/net") as before:
         if libc.unshare(CLONE_NEWNET) != 0:

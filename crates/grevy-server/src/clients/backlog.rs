@@ -140,6 +140,11 @@ impl Backlog {
         self.output.load(Ordering::Relaxed) > FULL
     }
 
+    /// Whether memory is used up, and not because of unfinished requests.
+    fn has_too_much_output(&self) -> bool {
+        self.exceeds(LIMIT) && self.output.load(Ordering::Relaxed) > LIMIT
+    }
+
     fn has_line(&self) -> bool {
         self.has_line.load(Ordering::Relaxed)
     }
@@ -233,7 +238,7 @@ impl Held {
 
     /// Whether the client's output may wait for a busy network, even if memory is short.
     pub fn may_lag(&self, backlog: &Backlog, now: Time) -> bool {
-        now - self.progress <= NETWORK_PATIENCE && backlog.output.load(Ordering::Relaxed) <= LIMIT
+        now - self.progress <= NETWORK_PATIENCE && !backlog.has_too_much_output()
     }
 
     /// Whether this connection must go so that others have memory. `is_served_late` tells whether the
@@ -249,7 +254,7 @@ impl Held {
             0 if backlog.exceeds(backlog.most) => MOMENT,
             0 if backlog.exceeds(LIMIT.max(backlog.most / 2)) => PATIENCE,
             0 => NETWORK_PATIENCE,
-            _ if backlog.exceeds(LIMIT) => MOMENT,
+            _ if backlog.exceeds(backlog.most) || backlog.has_too_much_output() => MOMENT,
             _ if backlog.has_line() => SHORT_PATIENCE,
             _ => PATIENCE,
         };
@@ -372,6 +377,17 @@ mod tests {
         assert_eq!(may_stay(2000), [false, true]);
         Held::default().input(&backlog, SHORT);
         assert_eq!(may_stay(2000), [false; 2]);
+    }
+
+    #[test]
+    fn stalled_writers_do_not_shorten_the_time_of_readers() {
+        let backlog = Backlog::new(u64::MAX);
+        let mut reading = Held::default();
+        reading.output(&backlog, SHORT, 0);
+        Held::default().input(&backlog, LIMIT);
+        assert!(!reading.is_too_much(&backlog, at(500), || false));
+        Held::default().output(&backlog, SHORT + 1, 0);
+        assert!(reading.is_too_much(&backlog, at(500), || false));
     }
 
     #[test]

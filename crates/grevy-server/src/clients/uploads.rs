@@ -21,9 +21,9 @@ const ROOM: usize = 64 << 20;
 const STEP: usize = 32 << 10;
 /// Time without progress after which a pass goes to the next in line. TCP needs 200 ms to send a lost packet again.
 const PATIENCE: Duration = Duration::from_millis(300);
-/// The same time while other writes become whole. The network is busy then, and further senders would only fill it more.
+/// Replaces [`PATIENCE`] while other writes become whole. The network is busy then, and more senders would not help.
 const LONG_PATIENCE: Duration = Duration::from_secs(3);
-/// The same time while no write makes progress. The network is idle then, and the senders have stopped.
+/// Replaces [`PATIENCE`] while no write makes progress, unless a sender has lately come back after such a rest.
 const SHORT_PATIENCE: Duration = Duration::from_millis(30);
 /// Time after which even a steady sender gives way to those who wait.
 const TURN: Duration = Duration::from_secs(1);
@@ -56,9 +56,11 @@ pub struct Uploads {
     passes: HashMap<ClientId, Pass>,
     /// Length of all writes with a pass, in bytes.
     bytes: usize,
-    /// When a write last made progress.
+    /// The time of the last progress of any write.
     last_progress: Time,
-    /// When a write last became whole.
+    /// The time at which an interrupted sender last came back. A distant sender rests for each round trip.
+    last_return: Option<Time>,
+    /// The time at which a write last became whole.
     last_whole: Option<Time>,
     /// Connections that have lost a pass with which they had made progress.
     interrupted: HashSet<ClientId>,
@@ -79,6 +81,9 @@ impl Uploads {
             return self.passes.contains_key(&id);
         }
         let goes_first = self.interrupted.remove(&id);
+        if goes_first {
+            self.last_return = Some(now);
+        }
         if self.bytes < ROOM {
             self.give(id, upload, now);
             return true;
@@ -121,7 +126,9 @@ impl Uploads {
         if self.waiting.is_empty() {
             return;
         }
-        let mut parts: usize = self.waiting.values().map(|(it, _)| it.received).sum();
+        // Every connection has its first bytes without a pass.
+        let part = |upload: &Upload| upload.received.saturating_sub(LONG);
+        let mut parts: usize = self.waiting.values().map(|(it, _)| part(it)).sum();
         let patience = self.patience(now);
         self.passes.retain(|id, pass| {
             let has_stalled = now - pass.since > patience.min(PATIENCE);
@@ -135,7 +142,7 @@ impl Uploads {
             if has_stalled && pass.has_progressed {
                 self.interrupted.insert(*id);
             }
-            parts += pass.upload.received;
+            parts += part(&pass.upload);
             self.bytes -= pass.upload.len;
             false
         });
@@ -144,10 +151,14 @@ impl Uploads {
 
     /// The time without progress after which a pass is lost, as things stand.
     fn patience(&self, now: Time) -> Duration {
-        match self.last_whole {
-            _ if now - self.last_progress > SHORT_PATIENCE => SHORT_PATIENCE,
-            Some(whole) if now - whole <= PATIENCE => LONG_PATIENCE,
-            _ => PATIENCE,
+        let is_within = |time: Option<Time>, span| time.is_some_and(|time| now - time <= span);
+        let is_idle = now - self.last_progress > SHORT_PATIENCE;
+        if is_idle && !is_within(self.last_return, LONG_PATIENCE) {
+            SHORT_PATIENCE
+        } else if is_within(self.last_whole, PATIENCE) {
+            LONG_PATIENCE
+        } else {
+            PATIENCE
         }
     }
 
@@ -250,8 +261,22 @@ mod tests {
     }
 
     #[test]
+    fn a_round_trip_is_no_stop_once_an_interrupted_sender_has_come_back() {
+        let mut uploads = Uploads::default();
+        let admitted = [1, 2].map(|id| ask(&mut uploads, id, ROOM));
+        assert_eq!(admitted, [true, false]);
+        uploads.received(ClientId(1), STEP, at(0));
+        uploads.pass_over_slow(at(50));
+        assert!(!ask(&mut uploads, 1, ROOM));
+        for (millis, holder) in [(350, 2), (351, 1)] {
+            uploads.pass_over_slow(at(millis));
+            assert_eq!(holders(&uploads), [holder]);
+        }
+    }
+
+    #[test]
     fn steady_senders_take_turns_while_the_waiting_parts_are_small() {
-        for (received, next) in [(0, 2), (PARTS, 1)] {
+        for (received, next) in [(0, 2), (PARTS + LONG, 1)] {
             let mut uploads = Uploads::default();
             assert!(ask(&mut uploads, 1, ROOM));
             let len = ROOM;
