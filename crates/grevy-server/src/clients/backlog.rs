@@ -42,13 +42,13 @@ const SMALL: usize = 16 << 10;
 const PATIENCE: Duration = Duration::from_secs(1);
 /// Time without progress after which a client counts as not reading while others wait in line. TCP
 /// needs 200 ms to send a lost packet again.
-const SHORT_PATIENCE: Duration = Duration::from_millis(300);
+pub(super) const SHORT_PATIENCE: Duration = Duration::from_millis(300);
 /// Time without progress for which the network may be to blame.
 const NETWORK_PATIENCE: Duration = Duration::from_secs(10);
 /// Time without progress after which a client counts as not reading when memory is used up.
 const MOMENT: Duration = Duration::from_millis(20);
-/// Fewest bytes that must leave a full socket to count as progress.
-const STEP: u32 = 32 << 10;
+/// Fewest bytes that count as progress when they leave a full socket, or arrive for a long write.
+pub(super) const STEP: u32 = 32 << 10;
 
 /// Memory that all connections take up.
 #[derive(Debug, Default)]

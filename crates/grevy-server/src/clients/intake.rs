@@ -158,6 +158,7 @@ impl Intake {
     }
 
     /// Like [`Intake::wait_until`], for a connection that is due a second after the last call of [`Intake::pace`].
+    /// The server does not call this function; it stays for programs written against earlier versions.
     pub fn wait(&self, id: ClientId, bytes: usize) -> bool {
         let due = self.trickle.lock().now() + Duration::from_secs(1);
         self.wait_until(id, bytes, due)

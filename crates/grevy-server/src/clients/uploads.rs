@@ -7,6 +7,7 @@
 //! had made progress, it then goes first: its part takes up memory, and a busy network stops every sender at times.
 //! Senders that are steady but slow take turns, as long as their parts take up little memory.
 
+use super::backlog;
 use super::fair_line::FairLine;
 use grevy_node::{ClientId, Time};
 use hashbrown::{HashMap, HashSet};
@@ -17,10 +18,9 @@ use std::time::Duration;
 pub const LONG: usize = 64 << 10;
 /// No further pass is given while the writes that have one are this long together, in bytes.
 const ROOM: usize = 64 << 20;
-/// Fewest bytes that count as progress.
-const STEP: usize = 32 << 10;
-/// Time without progress after which a pass goes to the next in line. TCP needs 200 ms to send a lost packet again.
-const PATIENCE: Duration = Duration::from_millis(300);
+const STEP: usize = backlog::STEP as usize;
+/// Time without progress after which a pass goes to the next in line.
+const PATIENCE: Duration = backlog::SHORT_PATIENCE;
 /// Replaces [`PATIENCE`] while other writes become whole. The network is busy then, and more senders would not help.
 const LONG_PATIENCE: Duration = Duration::from_secs(3);
 /// Replaces [`PATIENCE`] while no write makes progress, unless a sender has lately come back after such a rest.
@@ -77,8 +77,9 @@ impl Uploads {
 
     /// Returns whether the connection may receive more of its write. If not, it waits in line until it is woken.
     pub fn ask(&mut self, id: ClientId, upload: Upload, waker: &Waker, now: Time) -> bool {
-        if self.passes.contains_key(&id) || self.waiting.contains_key(&id) {
-            return self.passes.contains_key(&id);
+        let has_pass = self.passes.contains_key(&id);
+        if has_pass || self.waiting.contains_key(&id) {
+            return has_pass;
         }
         let goes_first = self.interrupted.remove(&id);
         if goes_first {

@@ -208,9 +208,7 @@ impl Serve {
             if self.state != State::Draining && !self.is_receptive() {
                 return Poll::Pending;
             }
-            if self.unhandled.is_some() {
-                ready!(self.poll_pass(cx))?;
-            }
+            ready!(self.poll_pass(cx))?;
             self.client.is_receiving.store(true, Ordering::Release);
             let received = self.poll_receive(cx);
             self.client.is_receiving.store(false, Ordering::Release);
@@ -256,6 +254,7 @@ impl Serve {
                 if std::mem::take(&mut wire.room) > 0 {
                     self.client.account(&mut wire);
                 }
+                // A pass is not kept either.
                 self.client.end_upload(&mut wire);
                 let has_room = wire.next_write > 0 && !self.client.is_in_line();
                 if has_room {
