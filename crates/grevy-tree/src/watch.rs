@@ -5,6 +5,7 @@
 //! delivers an event checks whether its receiver may READ the znode.
 
 mod catch_up;
+mod forecast;
 mod leaving;
 mod path;
 mod path_set;
@@ -108,6 +109,10 @@ pub struct WatchTable {
     /// The number of entries that the Java server would have in each of its tables.
     in_data_table: usize,
     in_child_table: usize,
+    /// The number of persistent and recursive watches.
+    lasting: usize,
+    /// The number of persistent watches on each path that has any.
+    persistent: HashMap<PathId, usize, FixedState>,
 }
 
 impl WatchTable {
@@ -117,9 +122,11 @@ impl WatchTable {
         let hasher = FixedState::with_seed(hash_seed);
         Self {
             paths: Paths::new(hasher.clone()),
-            watchers: HashMap::with_hasher(hasher),
+            watchers: HashMap::with_hasher(hasher.clone()),
             in_data_table: 0,
             in_child_table: 0,
+            lasting: 0,
+            persistent: HashMap::with_hasher(hasher),
         }
     }
 
@@ -279,6 +286,10 @@ impl WatchTable {
         self.in_child_table -= lost(old, new, IN_CHILD_TABLE);
         let (more, less) = (lost(new, old, RECURSIVE), lost(old, new, RECURSIVE));
         self.paths.add_recursive(id, more, less);
+        self.lasting = self.lasting + more - less;
+        let (more, less) = (lost(new, old, PERSISTENT), lost(old, new, PERSISTENT));
+        self.add_persistent(id, more, less);
+        self.lasting = self.lasting + more - less;
     }
 
     fn forget(&mut self, watcher: WatcherId, id: PathId) {

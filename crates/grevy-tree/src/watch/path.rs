@@ -120,6 +120,11 @@ impl Paths {
         self.recursive_count
     }
 
+    /// The number of recursive watches on a path.
+    pub(super) fn recursive_at(&self, id: PathId) -> usize {
+        self.watched[id.0 as usize].recursive as usize
+    }
+
     /// Updates the number of recursive watches on a path.
     pub(super) fn add_recursive(&mut self, id: PathId, more: usize, less: usize) {
         let watched = &mut self.watched[id.0 as usize];

@@ -64,6 +64,21 @@ impl Model {
         self.child.retain(|key, _| key.1 != watcher);
     }
 
+    /// Counts the persistent and recursive watches that a change triggers.
+    fn lasting_for(&self, kind: ChangeKind, path: &str) -> usize {
+        let parent = parent(path).filter(|_| kind != ChangeKind::DataChanged);
+        let fires = |watched: &str, mode: &Mode| match mode {
+            Mode::Standard => false,
+            Mode::Persistent => watched == path || Some(watched) == parent,
+            Mode::Recursive => {
+                watched == "/" || format!("{path}/").starts_with(&format!("{watched}/"))
+            }
+        };
+        let each = self.data.iter();
+        each.map(|((watched, _), modes)| modes.iter().filter(|mode| fires(watched, mode)).count())
+            .sum()
+    }
+
     fn trigger(&mut self, kind: ChangeKind, path: &'static str) -> Vec<String> {
         let mut events = Vec::new();
         let mut tell = |watchers: BTreeSet<u32>, kind, path| {
@@ -168,6 +183,7 @@ proptest! {
                     assert_eq!(table.remove(WatcherId(watcher), path, kind), contained);
                 }
                 Step::Trigger(kind, path) => {
+                    assert_eq!(table.lasting_for(kind, path), model.lasting_for(kind, path));
                     assert_eq!(trigger(&mut table, kind, path), model.trigger(kind, path).join(", "));
                 }
                 Step::Close(watcher) => {
@@ -180,7 +196,8 @@ proptest! {
         for watcher in 1..5 {
             table.remove_watcher(WatcherId(watcher));
         }
-        assert!(table.watchers.is_empty());
+        assert!(table.watchers.is_empty() && table.persistent.is_empty());
+        assert_eq!(table.lasting_count(), 0);
         let recursive = table.paths.recursive_count();
         assert_eq!((table.count(), recursive, table.paths.iter().count()), (0, 0, 0));
     }
