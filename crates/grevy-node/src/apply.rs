@@ -27,6 +27,8 @@ const STEP: usize = if SLICE < 32 { SLICE } else { 32 };
 const WATCHERS: usize = 32;
 /// A whole transaction with its reply takes as long as this many changes of a long one, or longer.
 const TXN: usize = 4;
+/// Sending this many events, each to another watcher, takes about as long as a change.
+const EVENTS: usize = 2;
 /// An entry that is longer is decoded without the tree, in bytes.
 const LONG: usize = 64 << 10;
 
@@ -131,13 +133,13 @@ impl Node {
                         txn: &txn,
                         origin,
                     };
-                    self.apply(now, committed, access, watches, clients);
+                    let events = self.apply(now, committed, access, watches, clients);
                     let lists = access.tree().return_lists();
                     self.turns.applied(now.time, &entry);
                     if is_member {
                         self.pace.count(now.time, &header, &entry);
                     }
-                    changes += TXN + len(&txn);
+                    changes += TXN + len(&txn) + events / EVENTS;
                     if !self.compare_digest(now, header.zxid, digest, access.tree()) {
                         return;
                     }
@@ -191,6 +193,7 @@ impl Node {
             self.follow_up(now);
         }
         self.keep_pace(now);
+        self.wait_for_watchers(now, clients);
         self.try_stop(now);
     }
 
@@ -211,7 +214,8 @@ impl Node {
         count.max(1)
     }
 
-    /// Applies a transaction, answers the request that caused it, and tells those who watch.
+    /// Applies a transaction, answers the request that caused it, and tells those who watch. Returns the
+    /// number of events that were sent last, while nobody could read.
     fn apply(
         &mut self,
         now: Now,
@@ -219,7 +223,7 @@ impl Node {
         access: &mut impl Exclusive,
         watches: &impl Watches,
         clients: &impl Clients,
-    ) {
+    ) -> usize {
         let Committed { header, txn, .. } = committed;
         let session = header.session;
         let mut passed = Vec::new();
@@ -315,7 +319,14 @@ impl Node {
         {
             clients.hurry(client);
         }
+        let told = events.count();
         events.tell(&self.config, clients);
+        if let Some(flood) = events.flood()
+            && session != SessionId::NONE
+            && !matches!(txn, Txn::CloseSession(_))
+        {
+            self.slow_watchers.charge(now.time, session, flood);
+        }
         self.refuse_due(session, now, tree, watches, clients);
         self.count_towards_snapshot(tree);
         if session == SessionId::NONE && matches!(txn, Txn::Multi(_)) {
@@ -325,6 +336,7 @@ impl Node {
             self.snapshot_is_required = true;
             self.outputs.push_back(Output::Restored(header.zxid));
         }
+        told
     }
 
     /// Applies a transaction to the tree, and counts it. Also returns the record of the reply if

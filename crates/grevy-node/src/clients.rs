@@ -24,7 +24,14 @@ pub trait Clients {
         self.with(client, |c| c.heard())
     }
 
-    /// Sends the connection's output now, because the rest of the node's call takes long.
+    /// Whether the client reads its output, but so slowly that much piles up. Writers that cause events for such
+    /// a client are slowed down.
+    fn lags(&self, _client: ClientId) -> bool {
+        false
+    }
+
+    /// Sends the connection's output now, because the rest of the node's call takes long. Also makes the
+    /// connection go on if it accepts frames again.
     fn hurry(&self, _client: ClientId) {}
 }
 

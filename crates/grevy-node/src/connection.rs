@@ -24,10 +24,13 @@ mod reason;
 mod sasl;
 mod stats;
 mod unanswered;
+mod watching;
+mod writing;
 
 pub use handshake::Connect;
 pub use reason::CloseReason;
 pub use stats::ConnectionStats;
+pub(crate) use watching::Lag;
 
 use crate::audit::{Audit, Audited};
 use crate::auth::{self, Exchange};
@@ -51,6 +54,7 @@ use grevy_tree::Tree;
 use looking_back::LookingBack;
 use notebook::Notebook;
 use unanswered::{Submitted, Unanswered, WaitingRead};
+use writing::Writing;
 
 /// Identifies one connection of a server for as long as anything may refer to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -132,6 +136,8 @@ pub struct Connection {
     events: usize,
     /// The transaction of the latest event.
     told: Zxid,
+    lag: Lag,
+    writing: Writing,
     heard: Time,
     stats: ConnectionStats,
     /// The client's changes for the audit log, if that is on.
@@ -164,6 +170,8 @@ impl Connection {
             output: Vec::new(),
             events: 0,
             told: Zxid::ZERO,
+            lag: Lag::No,
+            writing: Writing::default(),
             heard: now,
             stats: ConnectionStats::default(),
             audit: None,
@@ -276,7 +284,7 @@ impl Connection {
         self.unanswered.submitted_bytes()
     }
 
-    /// The [weight](effort::weight) of the requests that the node has.
+    /// The [weight](effort::weight) of the requests that the node has, and of their events at this server.
     pub fn weight_under_way(&self) -> usize {
         self.unanswered.weight()
     }
@@ -287,7 +295,8 @@ impl Connection {
     }
 
     /// Whether the next frame may be handed in: not while the session is being opened, nor while
-    /// too many requests wait, nor while too much output is waiting or expected.
+    /// too many requests wait, nor while too much output is waiting or expected. A writer may also
+    /// have to wait for watchers that read its events too slowly.
     #[inline]
     pub fn is_receptive(&self, config: &NodeConfig) -> bool {
         match self.state {
@@ -295,6 +304,7 @@ impl Connection {
             State::Opening | State::Closing(_) => false,
             State::Open(_) => {
                 self.looking_back.is_none()
+                    && !self.writing.is_held()
                     && (!self.is_patient || self.unanswered.is_empty())
                     && self.unanswered.len() < config.max_pending_requests
                     && self.unanswered.bytes() < config.max_pending_bytes
@@ -434,13 +444,14 @@ impl Connection {
                     None => (None, op, reader.rest().into()),
                 };
                 let ids = auth::len(&self.ids);
+                let events = self.writing.submit(op, reader.rest(), view.watches);
                 self.unanswered.submit(Submitted {
                     xid: header.xid,
                     op,
                     received: view.now,
                     len: frame.len(),
                     bytes: frame.len() + ids,
-                    weight: effort::weight(op, reader.rest(), ids),
+                    weight: effort::weight(op, reader.rest(), ids) + events,
                     path,
                     dialect: dialect.map(Box::new),
                     confirms: false,
@@ -532,26 +543,6 @@ impl Connection {
     fn cut_off(&mut self, waiting: usize) {
         self.output = Vec::new();
         self.close(CloseReason::OutputLimit(waiting));
-    }
-
-    /// Sends a watch event of the transaction `zxid`, given as a whole frame. Closes the connection if
-    /// more than `limit` bytes of events wait; answers do not count, because the client has asked for
-    /// them.
-    pub(crate) fn send_event(&mut self, zxid: Zxid, frame: &[u8], limit: usize) {
-        if !matches!(self.state, State::Open(_)) {
-            return;
-        }
-        self.told = zxid;
-        if self.hold_event(frame, limit) {
-            return;
-        }
-        let waiting = self.events.min(self.output.len());
-        if waiting > limit {
-            return self.cut_off(waiting);
-        }
-        self.events = waiting + frame.len();
-        self.output.extend_from_slice(frame);
-        self.stats.count_event(frame.len());
     }
 
     /// Closes the connection after sending what is in the output buffer. Forgets unanswered

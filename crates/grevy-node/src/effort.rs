@@ -1,11 +1,12 @@
 //! Tells by a write's record whether deciding and applying it takes long. Data costs little, because it is
 //! only copied. Parts of a multi, entries of an access control list and paths are looked at one by one.
 
-use crate::request::Request;
+use crate::request::{Request, named_path};
 use grevy_proto::dialect::{Part, decode_parts};
+use grevy_proto::multi::{MultiOp, MultiOps};
 use grevy_proto::txn::TxnHeader;
 use grevy_proto::{Decode as _, OpCode, Reader};
-use grevy_tree::Tree;
+use grevy_tree::{ChangeKind, Tree, WatchTable};
 
 /// A write takes long from this effort on.
 pub const LONG: usize = 64 << 10;
@@ -21,6 +22,10 @@ const BYTE: usize = 16;
 const PART: usize = 48;
 /// Weight of a write without its bytes.
 const WRITE: usize = 6 << 10;
+/// Weight of an event for one watcher, without the bytes of its path.
+const EVENT: usize = 1000;
+/// Most weight for the events of one write.
+const MOST_EVENTS: u32 = 32 << 20;
 /// Bytes of a transaction's header.
 const HEADER: usize = 32;
 
@@ -35,6 +40,36 @@ pub fn weight(op: OpCode, record: &[u8], more: usize) -> usize {
         LONG.. => bytes.max(VERY_LONG),
         parts => by_time(bytes, parts),
     }
+}
+
+/// Returns the [`weight`] of the events that a write will cause for persistent and recursive watches. Long writes
+/// are not searched, because they take turns anyway.
+pub(crate) fn of_events(op: OpCode, record: &[u8], watches: &WatchTable) -> u32 {
+    let of_change = |kind, path: &str| watches.lasting_for(kind, path) * (EVENT + path.len());
+    let of_single = |kind| {
+        let path = named_path(op, record).and_then(|path| str::from_utf8(path).ok());
+        path.map_or(0, |path| of_change(kind, path))
+    };
+    let of_part = |part: MultiOp<'_>| match part {
+        MultiOp::SetData(_) => of_change(ChangeKind::DataChanged, part.path()),
+        MultiOp::Create(..) | MultiOp::CreateTtl(_) => of_change(ChangeKind::Created, part.path()),
+        MultiOp::Delete(_) => of_change(ChangeKind::Deleted, part.path()),
+        MultiOp::Check(_) | MultiOp::Read(..) => 0,
+    };
+    let weight = match op {
+        OpCode::SetData => of_single(ChangeKind::DataChanged),
+        OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => {
+            of_single(ChangeKind::Created)
+        }
+        OpCode::Delete => of_single(ChangeKind::Deleted),
+        OpCode::Multi if record.len() < LONG => {
+            let mut reader = Reader::new(record);
+            let parts = MultiOps::new(&mut reader).map_while(Result::ok);
+            parts.map(of_part).sum()
+        }
+        _ => 0,
+    };
+    u32::try_from(weight).map_or(MOST_EVENTS, |weight| weight.min(MOST_EVENTS))
 }
 
 /// Returns the [`weight`] of a log entry by the time that it takes, even if it is long.

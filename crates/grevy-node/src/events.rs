@@ -10,8 +10,9 @@
 
 use crate::clients::Clients;
 use crate::config::NodeConfig;
-use crate::connection::{ClientId, Connection};
+use crate::connection::{ClientId, Connection, Lag};
 use crate::exclusive::Exclusive;
+use crate::slow_watchers::{Flood, MOST_WATCHERS};
 use crate::watches::Watches;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -38,6 +39,7 @@ const BURST: usize = 16 << 10;
 pub(crate) struct Events {
     zxid: Zxid,
     events: Vec<Event>,
+    flood: Option<Flood>,
 }
 
 struct Event {
@@ -55,6 +57,7 @@ impl Events {
         Self {
             zxid,
             events: Vec::new(),
+            flood: None,
         }
     }
 
@@ -109,6 +112,11 @@ impl Events {
         self.count() >= MANY
     }
 
+    /// The events that were sent to watchers that lag, if there are any.
+    pub(crate) fn flood(&self) -> Option<Flood> {
+        self.flood
+    }
+
     /// Sends one connection its events now.
     pub(crate) fn tell_first(
         &mut self,
@@ -155,16 +163,39 @@ impl Events {
                         slice = Slice::default();
                         pause();
                     }
-                    let send = |to: &mut _| slice.send_burst(&mut left, self.zxid, config, to);
-                    match clients.with(client, send) {
-                        Some(bytes) if bytes >= BURST => clients.hurry(client),
-                        Some(_) => {}
-                        None => break,
+                    let send = |to: &mut Connection| {
+                        (slice.send_burst(&mut left, self.zxid, config, to), to.lag())
+                    };
+                    let Some((bytes, lag)) = clients.with(client, send) else {
+                        break;
+                    };
+                    if bytes >= BURST {
+                        clients.hurry(client);
+                    }
+                    if lags(client, lag, clients) {
+                        self.flood = Some(Flood {
+                            bytes: bytes + self.flood.map_or(0, |flood| flood.bytes),
+                            watcher: client,
+                        });
                     }
                 }
             }
         }
+        if let Some(flood) = self.flood.as_mut().filter(|_| !events.is_empty()) {
+            let for_one: usize = events.iter().map(|event| event.frame.len()).sum();
+            flood.bytes = flood.bytes.min(MOST_WATCHERS * for_one);
+        }
     }
+}
+
+/// Whether a watcher lags. Asks the shell if the connection's `known` answer is too old.
+fn lags(watcher: ClientId, known: Lag, clients: &impl Clients) -> bool {
+    if known != Lag::Unknown {
+        return known == Lag::Yes;
+    }
+    let lags = clients.lags(watcher);
+    clients.with(watcher, |connection| connection.set_lag(lags));
+    lags
 }
 
 /// A run of events with the same watchers, for one of these.

@@ -43,6 +43,7 @@ mod restoring;
 mod service;
 mod sessions;
 mod shell;
+mod slow_watchers;
 mod snapshots;
 mod stopping;
 mod storage;

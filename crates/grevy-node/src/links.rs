@@ -14,7 +14,7 @@ use grevy_proto::election::Notification;
 use grevy_proto::quorum::{Forwarded, Packet};
 use grevy_proto::{OpCode, ServerId, SessionId};
 use grevy_tree::Tree;
-use grevy_zab::{LinkId, StillNeeded};
+use grevy_zab::{LinkId, Part, StillNeeded};
 
 // The election port.
 impl Node {
@@ -136,6 +136,8 @@ impl Node {
                     self.revalidate(now, clients, link, session, timeout);
                 } else if self.relays_for(link) {
                     self.relay_revalidation(clients, link, session, timeout);
+                } else if from_leader {
+                    self.hold_own_writer(now, clients, session);
                 }
             }
             Packet::Ping { heard: None, zxid } => {
@@ -161,6 +163,8 @@ impl Node {
                     self.turns.answered();
                 } else if from_leader {
                     self.session_judged(now, clients, session, valid);
+                } else if from_learner {
+                    self.hold_writer(now, clients, session);
                 }
             }
             Packet::Sync => {
@@ -176,6 +180,17 @@ impl Node {
             }
         }
         self.follow_up(now);
+    }
+
+    /// Whether this server leads an ensemble, or is connected to a leader that is no Java server.
+    pub(crate) fn has_grevy_leader(&self) -> bool {
+        match *self.peer.part() {
+            Part::Leading { .. } => self.peer.is_member(),
+            Part::Following { leader, .. } | Part::Observing { leader, .. } => {
+                self.peer.confirms_syncs() && self.peer.master() == Some(leader)
+            }
+            _ => false,
+        }
     }
 
     /// Handles the leader's answer to the oldest sync: everything before it is committed.

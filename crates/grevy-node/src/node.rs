@@ -33,6 +33,7 @@ use crate::reaper::Reaper;
 use crate::relaying::Revalidations;
 use crate::session_clock::SessionClock;
 use crate::sessions::Resuming;
+use crate::slow_watchers::SlowWatchers;
 use crate::stopping::Stopping;
 use crate::tally::Tally;
 use crate::time::{Now, Time};
@@ -134,6 +135,7 @@ pub struct Node {
     pub(crate) forwarding: Forwarding,
     pub(crate) turns: Turns,
     pub(crate) pace: Pace,
+    pub(crate) slow_watchers: SlowWatchers,
     /// Syncs of this learner that the leader has answered, each with the zxid committed by then.
     pub(crate) answered_syncs: VecDeque<(Zxid, SyncOf)>,
     /// Clients that resume a session at this learner.
@@ -269,6 +271,7 @@ impl Node {
             forwarding: Forwarding::default(),
             turns: Turns::default(),
             pace: Pace::default(),
+            slow_watchers: SlowWatchers::default(),
             answered_syncs: VecDeque::new(),
             resuming: BTreeMap::new(),
             revalidations: Revalidations::default(),
@@ -446,6 +449,7 @@ impl Node {
             self.local.clock.next_deadline().filter(|_| serves),
             (self.service == Service::Paused).then(|| self.paused_since + self.patience()),
             self.pace.next_beat(),
+            self.slow_watchers.next_beat(),
             self.read_only_due(),
             self.read_only.clock.next_deadline().filter(|_| reads),
         ];

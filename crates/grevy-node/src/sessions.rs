@@ -367,6 +367,7 @@ impl Node {
         self.peer.handle_timeout(now.time);
         self.follow_up(now);
         self.keep_pace(now);
+        self.wait_for_watchers(now, clients);
         if self.service == Service::Paused && now.time >= self.paused_since + self.patience() {
             self.close_service();
         }

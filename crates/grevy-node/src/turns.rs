@@ -15,7 +15,7 @@ use core::time::Duration;
 use grevy_proto::SessionId;
 use grevy_proto::quorum::Packet;
 use grevy_tree::Tree;
-use grevy_zab::{LinkId, Part};
+use grevy_zab::LinkId;
 
 /// Time for which servers take turns after a very long write.
 const CROWDED: Duration = Duration::from_secs(1);
@@ -90,7 +90,7 @@ impl Node {
     /// if needed. Call [`Node::end_turn`] when the node has the write, or when waiting has taken too long.
     pub fn take_turn(&mut self, now: Now, tree: &Tree) -> bool {
         if self.turns.own == Own::Unasked {
-            if now.time >= self.turns.crowded_until || !self.has_turns() {
+            if now.time >= self.turns.crowded_until || !self.has_grevy_leader() {
                 return true;
             }
             self.turns.own = Own::Asked;
@@ -103,17 +103,6 @@ impl Node {
     pub fn end_turn(&mut self, now: Now, tree: &Tree) {
         if core::mem::take(&mut self.turns.own) != Own::Unasked {
             self.tell_leader(now, tree, END);
-        }
-    }
-
-    /// Whether this server leads an ensemble, or is connected to a leader that is no Java server.
-    fn has_turns(&self) -> bool {
-        match *self.peer.part() {
-            Part::Leading { .. } => self.peer.is_member(),
-            Part::Following { leader, .. } | Part::Observing { leader, .. } => {
-                self.peer.confirms_syncs() && self.peer.master() == Some(leader)
-            }
-            _ => false,
         }
     }
 

@@ -28,10 +28,10 @@ fn notice_pause(driver: &Driver, now: Now) {
 /// Wakes the node at its deadlines, until the server stops.
 pub async fn run(driver: Arc<Driver>) {
     loop {
-        match driver.is_alone() {
-            true => tokio::time::sleep_until(next_wake(&driver)).await,
-            false => driver.alarm.ring(&driver.clock).await,
+        if driver.is_alone() {
+            set_alarm(&driver);
         }
+        driver.alarm.ring(&driver.clock).await;
         let now = driver.clock.now();
         notice_pause(&driver, now);
         driver.with_node(|node, port| {
@@ -45,15 +45,16 @@ pub async fn run(driver: Arc<Driver>) {
     }
 }
 
-/// The next wake-up of a server that runs alone, whose node does not announce each deadline.
+/// Sets the next wake-up of a server that runs alone, whose node does not announce each deadline.
 /// Sessions expire on ticks. A wake-up at each tick never misses a new one. The time to look for
 /// expired znodes is known beforehand.
-fn next_wake(driver: &Driver) -> Instant {
+fn set_alarm(driver: &Driver) {
     let tick = u64::try_from(driver.node_config.tick.as_micros()).unwrap_or(u64::MAX);
     let next = Time((driver.clock.time().0 / tick + 1) * tick);
-    let known = driver.with_node(|node, _| node.next_timeout());
-    let at = known.map_or(next, |known| known.min(next));
-    driver.clock.instant(at).into()
+    driver.look_at_node(|node| {
+        let at = node.next_timeout().map_or(next, |known| known.min(next));
+        driver.alarm.set(Some(at));
+    });
 }
 
 /// Ends connections that start no session in time, and those that linger. Sums up log lines about

@@ -24,6 +24,7 @@ mod reconfiguration;
 mod sasl;
 mod screening;
 mod sessions;
+mod slow_watchers;
 mod stopping;
 mod successor;
 mod turns;

@@ -36,6 +36,8 @@ const MOST: usize = 4 * LIMIT;
 /// While memory is short, a client gets no more answers once this many bytes wait for it. Answers
 /// that are shorter together never wait in line.
 pub const LARGE_OUTPUT: usize = 64 << 10;
+/// Bytes of one client's output from which on writers wait for it. A client may have eight times as many of events.
+const MUCH: usize = 4 << 20;
 /// Fewer bytes than this are not counted: most connections hold them only for a moment.
 const SMALL: usize = 16 << 10;
 /// Time without progress after which a client counts as not reading.
@@ -81,6 +83,12 @@ impl Backlog {
     /// Whether memory is short, so that clients that do not read must go.
     pub fn is_short(&self) -> bool {
         self.bytes.load(Ordering::Relaxed) > SHORT
+    }
+
+    /// Whether so many unsent bytes of one client are a reason to slow down the writers that add more. Few are enough
+    /// if all clients' output is on the way to making memory short.
+    pub(crate) fn is_much(&self, unsent: usize) -> bool {
+        unsent > MUCH || unsent > SMALL && self.output.load(Ordering::Relaxed) > SHORT / 2
     }
 
     /// The bytes that slow clients take up, and the most that they may.
@@ -169,6 +177,10 @@ pub struct Held {
     progress: Time,
     /// Bytes that waited in the socket when it became full, or at the last progress since.
     unsent: u32,
+    /// Whether the socket has ever been full.
+    was_full: bool,
+    /// Whether the client has ever made room in its full socket. Filling a socket takes no reader.
+    has_read: bool,
 }
 
 impl Held {
@@ -219,6 +231,20 @@ impl Held {
         self.progress = now;
     }
 
+    /// Records that the socket takes no more. `has_sent`: it has just taken something.
+    pub(crate) fn socket_is_full(&mut self, has_sent: bool, now: Time) {
+        if has_sent {
+            self.has_read |= self.was_full;
+            self.progress(now);
+        }
+        self.was_full = true;
+    }
+
+    /// Whether the client has made room in its full socket a moment ago.
+    pub(crate) fn reads(&self, now: Time) -> bool {
+        self.has_read && now - self.progress <= PATIENCE
+    }
+
     /// The time of the client's last progress.
     pub fn last_progress(&self) -> Time {
         self.progress
@@ -231,6 +257,7 @@ impl Held {
         let has_drained = self.unsent - bytes >= STEP;
         if has_drained {
             self.unsent = bytes;
+            self.has_read = true;
             self.progress(now);
         }
         has_drained
@@ -288,6 +315,25 @@ mod tests {
 
     fn at(millis: u64) -> Time {
         Time(millis * 1000)
+    }
+
+    #[test]
+    fn a_client_reads_only_once_it_has_made_room_in_its_full_socket() {
+        let mut held = Held::default();
+        held.socket_is_full(true, at(0));
+        held.socket_is_full(false, at(5));
+        assert!(!held.reads(at(5)));
+        held.socket_is_full(true, at(10));
+        assert_eq!([1000, 1020].map(|ms| held.reads(at(ms))), [true, false]);
+    }
+
+    #[test]
+    fn little_output_slows_writers_down_only_if_all_clients_together_have_much() {
+        let (backlog, mut other) = (Backlog::default(), Held::default());
+        let sizes = [SMALL, SMALL + 1, MUCH + 1];
+        assert_eq!(sizes.map(|it| backlog.is_much(it)), [false, false, true]);
+        other.output(&backlog, SHORT, 0);
+        assert_eq!(sizes.map(|it| backlog.is_much(it)), [false, true, true]);
     }
 
     #[test]

@@ -399,9 +399,7 @@ impl Client {
                     has_sent = true;
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    if has_sent {
-                        wire.held.progress(self.shared.clock.time());
-                    }
+                    wire.held.socket_is_full(has_sent, self.shared.clock.time());
                     if parts {
                         self.cork(false);
                     }
@@ -432,9 +430,8 @@ impl Client {
         let result = tls.send(&self.socket, wire.conn.output(), &mut wire.sent);
         match result.map_err(|error| error.kind())? {
             Sent::Some => {
-                if wire.sent > before {
-                    wire.held.progress(self.shared.clock.time());
-                }
+                let has_sent = wire.sent > before;
+                wire.held.socket_is_full(has_sent, self.shared.clock.time());
                 if parts {
                     self.cork(false);
                 }

@@ -11,16 +11,18 @@ use grevy_node::{ClientId, Clients, Connection, Time};
 use grevy_proto::Id;
 use hashbrown::HashMap;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
 
 /// Most connections to which the thread that applied their writes sends the replies itself. More
 /// are left to their own threads, so that the next writes need not wait.
 const DIRECT_SENDS: usize = 4;
-/// Connections with events are handed over early once there are this many.
-const EARLY_EVENTS: usize = 256;
+/// Time for which the events of many watchers are collected while transactions are applied. One call of the system
+/// takes as long as thirty events.
+const COLLECTING: Duration = Duration::from_millis(10);
 /// Bytes of events from which on their memory counts even before the first attempt to send them.
 const COUNTED_EVENTS: usize = 1 << 10;
 
@@ -195,6 +197,8 @@ pub struct ClientAccess<'a> {
     replied: RefCell<Vec<Arc<Client>>>,
     /// Connections with nothing but events.
     notified: RefCell<Vec<Arc<Client>>>,
+    /// The first pause at which these connections were not handed over.
+    collecting: Cell<Option<Instant>>,
 }
 
 impl<'a> ClientAccess<'a> {
@@ -214,6 +218,7 @@ impl<'a> ClientAccess<'a> {
             audit,
             replied: RefCell::default(),
             notified: RefCell::default(),
+            collecting: Cell::new(None),
         }
     }
 
@@ -244,6 +249,27 @@ impl<'a> ClientAccess<'a> {
 
     /// Sends the output so far or hands it over: replies before events.
     pub fn deliver(&self) {
+        self.deliver_replies();
+        self.collecting.set(None);
+        self.clients.events.hand_over(self.notified.take());
+        self.clients.let_in();
+    }
+
+    /// Like [`ClientAccess::deliver`], when more output may follow. The events of many watchers wait a while for that.
+    pub(crate) fn deliver_in_pause(&self) {
+        if self.notified.borrow().len() <= DIRECT_SENDS {
+            return self.deliver();
+        }
+        let since = self.collecting.get().unwrap_or_else(Instant::now);
+        if since.elapsed() >= COLLECTING {
+            return self.deliver();
+        }
+        self.collecting.set(Some(since));
+        self.deliver_replies();
+        self.clients.let_in();
+    }
+
+    fn deliver_replies(&self) {
         self.count();
         self.release();
         let replied = self.replied.take();
@@ -251,8 +277,6 @@ impl<'a> ClientAccess<'a> {
             true => replied.iter().for_each(|client| client.send_now()),
             false => self.clients.replies.hand_over(replied),
         }
-        self.clients.events.hand_over(self.notified.take());
-        self.clients.let_in();
     }
 
     /// Calls `f` with the connection, and notes what there is to send.
@@ -299,11 +323,7 @@ impl<'a> ClientAccess<'a> {
 
 impl Clients for ClientAccess<'_> {
     fn with<R>(&self, id: ClientId, f: impl FnOnce(&mut Connection) -> R) -> Option<R> {
-        let result = self.at(id, |client| self.call(client, f));
-        if self.notified.borrow().len() >= EARLY_EVENTS {
-            self.clients.events.hand_over(self.notified.take());
-        }
-        result
+        self.at(id, |client| self.call(client, f))
     }
 
     fn heard(&self, id: ClientId) -> Option<Time> {
@@ -313,6 +333,10 @@ impl Clients for ClientAccess<'_> {
 
     fn last_frame(&self, id: ClientId) -> Option<Time> {
         self.at(id, |client| client.last_frame())
+    }
+
+    fn lags(&self, id: ClientId) -> bool {
+        self.at(id, |client| client.lags()).unwrap_or(false)
     }
 
     fn hurry(&self, id: ClientId) {

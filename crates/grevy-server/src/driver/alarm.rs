@@ -51,7 +51,7 @@ impl Pulse {
     }
 }
 
-/// When a member's node wants to be woken, as far as is known.
+/// When the node wants to be woken, as far as is known.
 #[derive(Debug, Default)]
 pub struct Alarm {
     at: Mutex<Option<Time>>,

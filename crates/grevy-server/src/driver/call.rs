@@ -63,7 +63,7 @@ impl Exclusive for Access<'_, '_> {
             if let Some(unsent) = unsent {
                 unsent.send();
             }
-            clients.deliver();
+            clients.deliver_in_pause();
             work()
         })
     }
@@ -134,6 +134,8 @@ impl Shell for Call<'_> {
             intake.pace(now.time, node.slows_writers());
             driver.alarm.set(node.next_timeout());
             driver.ensemble.settled(node, now.time, &driver.metrics);
+        } else if node.has_slow_watchers() {
+            driver.alarm.set(node.next_timeout());
         }
     }
 }

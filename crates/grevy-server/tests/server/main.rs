@@ -27,4 +27,5 @@ mod template;
 mod test_server;
 mod tls;
 mod trust;
+mod watchers;
 mod words;

@@ -19,7 +19,7 @@ impl Cluster {
         if self.confirm_reads {
             connection.confirm_reads();
         }
-        self.run(at).clients.borrow_mut().insert(id, connection);
+        self.run(at).clients.all.borrow_mut().insert(id, connection);
         let password = session.password();
         let request = ConnectRequest {
             protocol_version: 0,
@@ -110,12 +110,24 @@ impl Cluster {
 
     /// Breaks the client's connection.
     pub fn disconnect(&mut self, at: usize, client: ClientId) {
-        let closed = self.run(at).clients.borrow_mut().remove(&client);
+        let closed = self.run(at).clients.all.borrow_mut().remove(&client);
         if let Some(closed) = closed {
             self.call(at, |node, _, _, _| {
                 node.client_closed(client, closed.last_session(), closed.heard());
             });
         }
+    }
+
+    /// Makes one client of a server lag behind its events, or none.
+    pub fn set_lagging(&mut self, at: usize, client: Option<ClientId>) {
+        self.run(at).clients.lagging = client;
+    }
+
+    /// Whether the client's connection accepts the next frame.
+    pub fn is_receptive(&self, at: usize, client: ClientId) -> bool {
+        let run = self.servers[at].run.as_ref().unwrap();
+        let config = run.node.config();
+        run.clients.with(client, |c| c.is_receptive(config)) == Some(true)
     }
 
     /// Why the client's connection is being closed, if it is.

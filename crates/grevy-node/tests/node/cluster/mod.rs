@@ -39,11 +39,29 @@ struct Disk {
     snapshots: BTreeMap<Zxid, Vec<u8>>,
 }
 
+/// The connections of one server.
+#[derive(Default)]
+struct Connections {
+    all: RefCell<BTreeMap<ClientId, Connection>>,
+    /// The client that reads more slowly than its events come.
+    lagging: Option<ClientId>,
+}
+
+impl Clients for Connections {
+    fn with<R>(&self, client: ClientId, f: impl FnOnce(&mut Connection) -> R) -> Option<R> {
+        self.all.with(client, f)
+    }
+
+    fn lags(&self, client: ClientId) -> bool {
+        self.lagging == Some(client)
+    }
+}
+
 struct Running {
     node: Node,
     tree: Tree,
     watches: RefCell<WatchTable>,
-    clients: RefCell<BTreeMap<ClientId, Connection>>,
+    clients: Connections,
     /// Unread output of connections that were closed.
     dropped: BTreeMap<ClientId, Vec<u8>>,
     /// Tasks for the disk that are ordered and not done.
@@ -273,7 +291,7 @@ impl Cluster {
             node,
             tree,
             watches: RefCell::new(WatchTable::new(1)),
-            clients: RefCell::default(),
+            clients: Connections::default(),
             dropped: BTreeMap::new(),
             orders: VecDeque::new(),
             links: BTreeMap::new(),
@@ -392,11 +410,7 @@ impl Cluster {
         runs.flatten().collect()
     }
 
-    fn call(
-        &mut self,
-        at: usize,
-        f: impl FnOnce(&mut Node, Now, &Tree, &RefCell<BTreeMap<ClientId, Connection>>),
-    ) {
+    fn call(&mut self, at: usize, f: impl FnOnce(&mut Node, Now, &Tree, &Connections)) {
         let now = self.now;
         if let Some(run) = &mut self.servers[at].run {
             f(&mut run.node, now, &run.tree, &run.clients);
@@ -430,7 +444,7 @@ impl Cluster {
             Output::Peer(output) => self.carry_out_for_peer(at, output),
             Output::DropClients => {
                 let run = self.run(at);
-                for (id, mut client) in std::mem::take(&mut *run.clients.borrow_mut()) {
+                for (id, mut client) in std::mem::take(&mut *run.clients.all.borrow_mut()) {
                     let sent = std::mem::take(client.output());
                     run.dropped.insert(id, sent);
                 }

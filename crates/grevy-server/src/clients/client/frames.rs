@@ -226,10 +226,11 @@ impl<'b> Frames<'_, 'b> {
     /// for memory join its line.
     fn obstacle(&mut self, op: OpCode, frame: &[u8]) -> Option<Next> {
         let client = self.client;
+        let events = self.wire.conn.last_events_weight();
         let weight = || {
             let record = frame.get(HEADER..).unwrap_or_default();
             let intake = &client.shared.clients.intake;
-            intake.weigh(effort::weight(op, record, 0), record.len())
+            intake.weigh(effort::weight(op, record, 0) + events, record.len())
         };
         if op.is_change() {
             if !self.is_apart && client.joins_line(self.wire, weight()) {

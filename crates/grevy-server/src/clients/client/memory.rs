@@ -8,6 +8,7 @@ use super::{Client, Wire};
 use crate::clients::backlog::LARGE_OUTPUT;
 use crate::clients::trickle;
 use crate::clients::unsent::{has_window, unsent};
+use grevy_node::Time;
 use grevy_node::connection::CloseReason;
 use rustix::event::{PollFd, PollFlags, Timespec};
 use std::sync::atomic::Ordering;
@@ -143,9 +144,7 @@ impl Client {
         }
         let now = self.shared.clock.time();
         let is_served_late = || match has_output {
-            true => {
-                self.takes_more() || wire.held.may_lag(backlog, now) && has_window(&self.socket)
-            }
+            true => self.would_take_more(wire, now),
             false => {
                 wire.parked || self.awaits_turn.load(Ordering::Relaxed) || self.has_unreceived()
             }
@@ -163,6 +162,27 @@ impl Client {
             self.hold_output(wire, 0);
             self.abort();
         }
+    }
+
+    /// Whether the client reads, but so slowly that much output waits for it.
+    pub fn lags(&self) -> bool {
+        let Some(mut wire) = self.wire_soon() else {
+            return false;
+        };
+        if !self.shared.backlog.is_much(wire.unsent()) {
+            return false;
+        }
+        let now = self.shared.clock.time();
+        self.would_take_more(&wire, now) || {
+            self.look_at_socket(&mut wire);
+            wire.held.reads(now)
+        }
+    }
+
+    /// Whether the output waits for the server or the network, and not for the client.
+    fn would_take_more(&self, wire: &Wire, now: Time) -> bool {
+        let backlog = &self.shared.backlog;
+        self.takes_more() || wire.held.may_lag(backlog, now) && has_window(&self.socket)
     }
 
     fn tell_unfinished(&self, reason: &CloseReason, bytes: usize) {

@@ -1,0 +1,166 @@
+//! Writers whose events pile up for watchers that read too slowly.
+
+use crate::cluster::{Cluster, create_record};
+use crate::turns::{OBSERVER, open, started};
+use grevy_node::ClientId;
+use grevy_proto::request::{SetData, WatchOf};
+use grevy_proto::{Encode as _, OpCode};
+use std::time::Duration;
+
+/// Length of the watched path. Each event for a lagging watcher costs its writer 20 ms.
+const PATH: usize = 20_000;
+
+/// A connection, with the index of its server.
+type Place = (usize, ClientId);
+
+/// An ensemble with one znode, its watcher and its writer.
+struct Scene {
+    cluster: Cluster,
+    writer: Place,
+}
+
+impl Scene {
+    /// The servers 0, 1 and 2 stand for the leader and its followers.
+    fn new(watcher: usize, writer: usize) -> Self {
+        Self::prepared(|_| {}, watcher, writer)
+    }
+
+    fn prepared(prepare: impl FnOnce(&mut Cluster), watcher: usize, writer: usize) -> Self {
+        let (mut cluster, voters) = started(prepare);
+        let server = |number: usize| voters.get(number).copied().unwrap_or(OBSERVER);
+        let writer = (server(writer), open(&mut cluster, server(writer)));
+        let create = create_record(&path(), 0);
+        cluster.request(writer.0, writer.1, OpCode::Create, &create);
+        cluster.finish_all();
+        let at = server(watcher);
+        let watcher = open(&mut cluster, at);
+        let path = path().into();
+        let watch = WatchOf { path, kind: 0 }.to_bytes();
+        cluster.request(at, watcher, OpCode::AddWatch, &watch);
+        cluster.set_lagging(at, Some(watcher));
+        Self { cluster, writer }
+    }
+
+    fn set(&mut self, (at, client): Place, path: &str) {
+        let set = SetData {
+            path: path.into(),
+            data: None,
+            version: -1,
+        };
+        self.cluster
+            .request(at, client, OpCode::SetData, &set.to_bytes());
+    }
+
+    /// Sends so many writes at once, and a further one if the connection accepts it after a beat.
+    fn flood(&mut self, writes: usize) {
+        (0..writes).for_each(|_| self.set(self.writer, &path()));
+        self.cluster.finish_all();
+        self.write_after(10);
+    }
+
+    /// Lets time pass. Then sends a write if the writer's connection accepts it, and returns whether that is so.
+    fn write_after(&mut self, millis: u64) -> bool {
+        let time = Duration::from_millis(millis);
+        let end = self.cluster.now.time + time;
+        let cluster = &mut self.cluster;
+        cluster.run_within("time", time, |cluster| cluster.now.time >= end);
+        cluster.finish_all();
+        let is_receptive = cluster.is_receptive(self.writer.0, self.writer.1);
+        if is_receptive {
+            self.set(self.writer, &path());
+            self.cluster.finish_all();
+        }
+        is_receptive
+    }
+
+    fn catch_up(&mut self) {
+        (0..self.cluster.len()).for_each(|at| self.cluster.set_lagging(at, None));
+    }
+}
+
+fn path() -> String {
+    format!("/{}", "p".repeat(PATH))
+}
+
+#[test]
+fn a_writer_at_any_server_waits_until_its_watcher_has_caught_up() {
+    for (watcher, writer) in [(0, 0), (1, 1), (0, 1), (1, 0), (1, 2), (3, 1), (1, 3)] {
+        let mut scene = Scene::new(watcher, writer);
+        scene.flood(40);
+        assert!(!scene.write_after(300), "{watcher} and {writer}");
+        scene.catch_up();
+        let writes = [50, 0, 0].map(|millis| scene.write_after(millis));
+        assert_eq!(writes, [true; 3], "{watcher} and {writer}");
+    }
+}
+
+#[test]
+fn a_writer_goes_on_when_its_debt_is_paid() {
+    let mut scene = Scene::new(1, 2);
+    scene.flood(20);
+    assert_eq!([300, 150].map(|ms| scene.write_after(ms)), [false, true]);
+}
+
+#[test]
+fn a_writer_with_few_events_never_waits() {
+    let mut scene = Scene::new(0, 0);
+    assert!((0..100).all(|_| scene.write_after(25)));
+}
+
+#[test]
+fn other_writers_do_not_wait() {
+    let mut scene = Scene::new(1, 2);
+    let at = scene.writer.0;
+    let other = open(&mut scene.cluster, at);
+    scene.flood(40);
+    for path in ["/", "/", &path()] {
+        scene.set((at, other), path);
+        assert!(!scene.write_after(20));
+        assert!(scene.cluster.is_receptive(at, other));
+    }
+}
+
+#[test]
+fn nobody_waits_for_a_watcher_that_does_not_read() {
+    let mut scene = Scene::new(0, 0);
+    scene.catch_up();
+    scene.flood(40);
+    assert!((0..5).all(|_| scene.write_after(10)));
+}
+
+#[test]
+fn a_writer_with_a_large_debt_gets_one_write_through_each_second() {
+    let mut scene = Scene::new(1, 0);
+    scene.flood(200);
+    let writes = [900, 120, 0, 900, 120].map(|millis| scene.write_after(millis));
+    assert_eq!(writes, [false, true, false, false, true]);
+}
+
+#[test]
+fn a_writer_goes_on_when_the_server_of_its_watcher_dies() {
+    let mut scene = Scene::new(1, 2);
+    scene.flood(200);
+    let leader = scene.cluster.leader().unwrap();
+    scene.cluster.kill((leader + 1) % 3);
+    assert_eq!([50, 0].map(|millis| scene.write_after(millis)), [true; 2]);
+}
+
+#[test]
+fn a_java_leader_is_not_asked_to_hold_writers_back() {
+    for (writer, waits) in [(1, true), (2, false)] {
+        let mut scene = Scene::prepared(|it| it.leaders_are_java = true, 1, writer);
+        scene.flood(40);
+        assert_eq!(scene.write_after(100), !waits);
+    }
+}
+
+#[test]
+fn the_log_names_watcher_and_writer_once() {
+    let mut scene = Scene::new(1, 2);
+    scene.flood(200);
+    scene.write_after(3000);
+    let writer = scene.cluster.session(scene.writer.0, scene.writer.1);
+    let words = format!("the writes of session {} are slowed down", writer.unwrap());
+    let notes = scene.cluster.notes();
+    assert_eq!(notes.iter().filter(|it| it.contains(&words)).count(), 1);
+}

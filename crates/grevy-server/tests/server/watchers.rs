@@ -1,0 +1,93 @@
+//! Tests busy writers whose znodes have slow watchers, or many.
+
+use crate::client::{Client, request_frame};
+use crate::ensemble::Ensemble;
+use crate::test_server::TestServer;
+use grevy_proto::multi::{MultiOp, encode_multi};
+use grevy_proto::request::SetData;
+use grevy_proto::{OpCode, Xid};
+use std::io::Write as _;
+use std::thread;
+use std::time::Duration;
+
+/// Causes 100 MB of events as quickly as possible, which is three times as much as may wait for a client.
+/// The watcher reads 20 MB a second.
+fn check_slow_watcher(mut writer: Client, mut watcher: Client) {
+    const WRITES: usize = 1000;
+    let path = format!("/{}", "p".repeat(100_000));
+    writer.create(&path, b"", 0);
+    watcher.sync();
+    watcher.watch_on(&path);
+    let set = Client::set_frame(&path, b"");
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            (0..WRITES).for_each(|_| writer.stream.write_all(&set).expect("the server takes it"));
+            (0..WRITES).for_each(|_| drop(writer.receive()));
+        });
+        for _ in 0..WRITES {
+            assert!(watcher.receive().ends_with(path.as_bytes()));
+            thread::sleep(Duration::from_millis(5));
+        }
+    });
+}
+
+#[test]
+fn a_slow_watcher_gets_all_events() {
+    let server = TestServer::new("slow-watcher", "forceSync=no\n");
+    let connect = || Client::connect(server.address);
+    check_slow_watcher(connect(), connect());
+}
+
+#[test]
+fn a_slow_watcher_gets_all_events_of_a_writer_at_another_follower() {
+    let ensemble = Ensemble::new("slow-watcher", "forceSync=no\nsyncLimit=60\n");
+    let (leader, follower) = ensemble.roles();
+    let other = 1 + 2 + 3 - leader - follower;
+    check_slow_watcher(ensemble.client(follower), ensemble.client(other));
+}
+
+/// Sends a write a thousand times while the disk hangs. Fifty clients watch its znode. Returns the number of
+/// writes that the server has accepted when the others wait in line.
+fn accepted(name: &str, write: &[u8]) -> usize {
+    let (server, gate) = TestServer::gated(name, "maxClientCnxns=0\n");
+    let mut writer = Client::connect(server.address);
+    writer.create("/a", b"", 0);
+    let mut watchers = [(); 50].map(|()| Client::connect(server.address));
+    watchers.iter_mut().for_each(|it| it.watch_on("/a"));
+    gate.set(true);
+    let intake = &server.parts.serving.clients.intake;
+    // The syncs so far may have been slow.
+    intake.synced(Duration::ZERO);
+    let writes = write.repeat(1000);
+    let mut stream = writer.stream.try_clone().expect("a socket");
+    let sender = thread::spawn(move || stream.write_all(&writes));
+    server.wait_until(|| intake.waiting() == 1, "the writer waits");
+    let connections = server.parts.serving.clients.all();
+    let accepted = connections.iter().map(|it| it.wire().conn.outstanding());
+    let accepted = accepted.sum();
+    gate.set(false);
+    (0..1000).for_each(|_| drop(writer.receive()));
+    let sent = sender.join().expect("no panic");
+    sent.expect("the server takes it");
+    accepted
+}
+
+/// Otherwise, each write of other clients would wait for all their events.
+#[test]
+fn few_writes_with_many_watchers_are_under_way_at_once() {
+    let accepted = accepted("watched-sets", &Client::set_frame("/a", b""));
+    assert!((500..700).contains(&accepted), "{accepted}");
+}
+
+#[test]
+fn each_part_of_a_multi_counts_with_its_watchers() {
+    let set = MultiOp::SetData(SetData {
+        path: "/a".into(),
+        data: None,
+        version: -1,
+    });
+    let sets = vec![set; 5];
+    let multi = request_frame(Xid(1), OpCode::Multi, |out| encode_multi(&sets, out));
+    let accepted = accepted("watched-multis", &multi);
+    assert!((100..150).contains(&accepted), "{accepted}");
+}
