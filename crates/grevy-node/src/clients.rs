@@ -24,8 +24,8 @@ pub trait Clients {
         self.with(client, |c| c.heard())
     }
 
-    /// Whether the client reads its output, but so slowly that much piles up. Writers that cause events for such
-    /// a client are slowed down.
+    /// Whether much output piles up although the client reads. Writers that cause events for such a client are
+    /// slowed down.
     fn lags(&self, _client: ClientId) -> bool {
         false
     }

@@ -2,7 +2,7 @@
 //!
 //! Events cannot wait in a socket as requests do. Without a brake, one quick writer would get every slower watcher
 //! disconnected. Therefore a writer owes time for each event that it causes for a watcher that [lags](Clients::lags).
-//! While the debt is large, the writer's server does not read from it. Other writers notice nothing.
+//! While the debt is large, the writer's server does not read from it. Writers of other znodes notice nothing.
 //!
 //! The watcher's server keeps the debts, and asks the writer's server again and again to hold the writer back.
 //! This only delays requests that no node has yet. No guarantee depends on it.
@@ -15,6 +15,7 @@ use crate::time::{Now, Time};
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 use core::time::Duration;
 use grevy_proto::SessionId;
 use grevy_proto::quorum::Packet;
@@ -28,6 +29,8 @@ pub(crate) const MOST_WATCHERS: usize = 16;
 const GRACE: Duration = Duration::from_millis(50);
 /// The largest debt.
 const MOST_DEBT: Duration = Duration::from_secs(5);
+/// Most writers that a server holds back at each beat. Each may take a packet to another server.
+const MOST_HELD: usize = 256;
 /// Interval in which debts and holds are looked at.
 const BEAT: Duration = Duration::from_millis(10);
 /// Time for which a writer is held back after the last request for that.
@@ -61,6 +64,8 @@ pub(crate) struct SlowWatchers {
 struct Debt {
     /// The time at which the debt is paid.
     end: Time,
+    /// The debt is from more than one write. Holding a writer back gains nothing otherwise.
+    is_repeated: bool,
     /// The debt is also over once this watcher lags no longer.
     watcher: ClientId,
 }
@@ -84,8 +89,12 @@ impl SlowWatchers {
         let before = self.debts.remove(&session).map_or(now, |debt| debt.end);
         let micros = flood.bytes as u64 * (self.debts.len() as u64 + 1) / RATE;
         let end = (before.max(now) + Duration::from_micros(micros)).min(now + MOST_DEBT);
-        let watcher = flood.watcher;
-        self.debts.insert(session, Debt { end, watcher });
+        let debt = Debt {
+            end,
+            is_repeated: before > now,
+            watcher: flood.watcher,
+        };
+        self.debts.insert(session, debt);
         self.beat.get_or_insert(now);
     }
 
@@ -95,8 +104,13 @@ impl SlowWatchers {
         let mut lags = |id| *asked.entry(id).or_insert_with(|| clients.lags(id));
         self.debts
             .retain(|_, debt| debt.end > now && lags(debt.watcher));
-        let large = self.debts.iter().filter(|(_, debt)| debt.end > now + GRACE);
-        large.map(|(id, debt)| (*id, debt.watcher)).collect()
+        let is_large = |debt: &Debt| debt.is_repeated && debt.end > now + GRACE;
+        let mut large: Vec<_> = self.debts.iter().filter(|it| is_large(it.1)).collect();
+        if large.len() > MOST_HELD {
+            large.select_nth_unstable_by_key(MOST_HELD, |(id, debt)| (Reverse(debt.end), **id));
+        }
+        let largest = large.into_iter().take(MOST_HELD);
+        largest.map(|(id, debt)| (*id, debt.watcher)).collect()
     }
 
     /// Begins or prolongs the hold on a connection.
@@ -207,9 +221,50 @@ impl Node {
         {
             self.slow_watchers.next_note = now.time + REMINDER;
             self.note(format!(
-                "session {watcher} reads its watch events more slowly than they come, so the writes of session \
-                 {writer} are slowed down; if that goes on, check the watcher and its network"
+                "watch events pile up for session {watcher}, so the writes of session {writer} are slowed down; \
+                 if that goes on, check the watcher, its network and the load of this server"
             ));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Clients that all lag.
+    struct Lagging;
+
+    impl Clients for Lagging {
+        fn with<R>(&self, _: ClientId, _: impl FnOnce(&mut Connection) -> R) -> Option<R> {
+            None
+        }
+
+        fn lags(&self, _: ClientId) -> bool {
+            true
+        }
+    }
+
+    /// Lets each of `sessions` write so often. Returns the number of those that are held back.
+    fn held(sessions: i64, writes: usize) -> usize {
+        let mut state = SlowWatchers::default();
+        let flood = Flood {
+            bytes: 100_000,
+            watcher: ClientId(1),
+        };
+        for session in (1..=sessions).map(SessionId) {
+            (0..writes).for_each(|_| state.charge(Time(0), session, flood));
+        }
+        state.large_debts(Time(0), &Lagging).len()
+    }
+
+    #[test]
+    fn sessions_that_have_written_once_are_not_held_back() {
+        assert_eq!([held(10, 1), held(10, 2)], [0, 10]);
+    }
+
+    #[test]
+    fn thousands_of_debtors_cause_a_limited_number_of_requests() {
+        assert_eq!(held(5000, 2), MOST_HELD);
     }
 }

@@ -36,7 +36,7 @@ const MOST: usize = 4 * LIMIT;
 /// While memory is short, a client gets no more answers once this many bytes wait for it. Answers
 /// that are shorter together never wait in line.
 pub const LARGE_OUTPUT: usize = 64 << 10;
-/// Bytes of one client's output from which on writers wait for it. A client may have eight times as many of events.
+/// Bytes of one client's output from which on writers wait for it. At eight times as much, events get it cut off.
 const MUCH: usize = 4 << 20;
 /// Fewer bytes than this are not counted: most connections hold them only for a moment.
 const SMALL: usize = 16 << 10;

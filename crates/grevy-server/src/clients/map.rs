@@ -316,6 +316,12 @@ impl<'a> ClientAccess<'a> {
                 false => &self.notified,
             };
             list.borrow_mut().push(client.clone());
+        } else if has_replies && !self.notified.borrow().is_empty() {
+            // A reply behind an event does not wait while events are collected.
+            let mut replied = self.replied.borrow_mut();
+            if replied.last().is_none_or(|last| !Arc::ptr_eq(last, client)) {
+                replied.push(client.clone());
+            }
         }
         result
     }

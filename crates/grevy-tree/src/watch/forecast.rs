@@ -13,7 +13,7 @@ impl WatchTable {
     /// Returns the number of persistent and recursive watches that a change would trigger. The time does not depend
     /// on that number. Watches on [long paths](LONG_PATH) may be overlooked.
     pub fn lasting_for(&self, kind: ChangeKind, path: &str) -> usize {
-        let end = (0..=LONG_PATH).rfind(|end| path.is_char_boundary(*end));
+        let end = (0..=LONG_PATH.min(path.len())).rfind(|end| path.is_char_boundary(*end));
         let above = self.paths.recursive_above(&path[..end.unwrap_or(0)]);
         let mut count = above.map(|id| self.paths.recursive_at(id)).sum();
         if path.len() > LONG_PATH {

@@ -164,7 +164,7 @@ impl Client {
         }
     }
 
-    /// Whether the client reads, but so slowly that much output waits for it.
+    /// Whether much output waits although the client reads. The client, the network or this server is too slow.
     pub fn lags(&self) -> bool {
         let Some(mut wire) = self.wire_soon() else {
             return false;

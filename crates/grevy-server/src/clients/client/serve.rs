@@ -172,10 +172,13 @@ impl Serve {
             if self.client.is_paused() {
                 return Poll::Pending;
             }
-            if self.unhandled.is_some()
-                && self.is_receptive()
-                && let Some(mut bytes) = self.unhandled.take()
-            {
+            // A connection that was not receptive stays parked. A second look could miss the frames that wait.
+            let has_frames = self.unhandled.is_some();
+            let handles = has_frames && self.is_receptive();
+            if has_frames && !handles && self.state != State::Draining {
+                return Poll::Pending;
+            }
+            if handles && let Some(mut bytes) = self.unhandled.take() {
                 let now = self.client.shared.clock.time();
                 let handled = self.handle(&bytes, now)?;
                 bytes.drain(..handled);
