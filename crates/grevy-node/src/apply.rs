@@ -53,6 +53,11 @@ impl Node {
             && (self.has_applicable() || self.has_answered_sync() || self.forwarding.has_due())
     }
 
+    /// Whether [`Node::apply_committed`] has returned early since the last call of this function.
+    pub(crate) fn take_interruption(&mut self) -> bool {
+        core::mem::take(&mut self.is_interrupted)
+    }
+
     fn has_applicable(&self) -> bool {
         match self.queue.front() {
             Some(Queued::Txn { header, .. }) => header.zxid <= self.peer.committed(),
@@ -65,7 +70,8 @@ impl Node {
     /// Applies committed transactions in order: to the tree, then as a reply, then as events for
     /// other clients. The caller holds the tree exclusively, so nobody reads the new state before
     /// that is done. Many transactions and long ones are applied in slices; see
-    /// [`Exclusive::apart`].
+    /// [`Exclusive::apart`]. Returns early if other servers must hear of a flood of events;
+    /// [`Shell::settle`](crate::Shell::settle) then goes on.
     pub fn apply_committed(
         &mut self,
         now: Now,
@@ -93,6 +99,10 @@ impl Node {
             }
             let has_more = serves || self.applied < self.peer.committed();
             if !has_more || !self.has_applicable() {
+                break;
+            }
+            if self.slow_watchers.is_overdue() && !self.starting && !self.owes_snapshot() {
+                self.is_interrupted = true;
                 break;
             }
             if changes >= SLICE {
@@ -321,11 +331,13 @@ impl Node {
         }
         let told = events.count();
         events.tell(&self.config, clients);
-        if let Some(flood) = events.flood()
-            && session != SessionId::NONE
-            && !matches!(txn, Txn::CloseSession(_))
-        {
-            self.slow_watchers.charge(now.time, session, flood);
+        if session != SessionId::NONE && !matches!(txn, Txn::CloseSession(_)) {
+            if let Some(flood) = events.flood() {
+                self.slow_watchers.charge(now.time, session, flood);
+            }
+            if let Some(events) = events.many_sent().filter(|_| origin.is_none()) {
+                self.slow_watchers.charge_remote(now.time, session, events);
+            }
         }
         self.refuse_due(session, now, tree, watches, clients);
         self.count_towards_snapshot(tree);

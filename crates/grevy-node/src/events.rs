@@ -40,6 +40,8 @@ pub(crate) struct Events {
     zxid: Zxid,
     events: Vec<Event>,
     flood: Option<Flood>,
+    /// Number of events that were sent, without those sent first.
+    sent: usize,
 }
 
 struct Event {
@@ -58,6 +60,7 @@ impl Events {
             zxid,
             events: Vec::new(),
             flood: None,
+            sent: 0,
         }
     }
 
@@ -117,6 +120,11 @@ impl Events {
         self.flood
     }
 
+    /// The number of events that were sent, if these are many.
+    pub(crate) fn many_sent(&self) -> Option<usize> {
+        (self.sent >= MANY).then_some(self.sent)
+    }
+
     /// Sends one connection its events now.
     pub(crate) fn tell_first(
         &mut self,
@@ -150,6 +158,7 @@ impl Events {
     }
 
     fn tell_with(&mut self, config: &NodeConfig, clients: &impl Clients, mut pause: impl FnMut()) {
+        self.sent += self.count();
         let events = core::mem::take(&mut self.events);
         let mut runs = events.chunk_by(|a, b| a.watchers == b.watchers).peekable();
         let mut slice = Slice::default();

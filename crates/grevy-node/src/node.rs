@@ -129,6 +129,8 @@ pub struct Node {
     pub(crate) applied: Zxid,
     /// Whether a client of this server has asked for that transaction.
     pub(crate) applied_for_own_client: bool,
+    /// Whether applying has stopped ahead of committed transactions, so that packets go out first.
+    pub(crate) is_interrupted: bool,
     pub(crate) clock: SessionClock,
     pub(crate) local: LocalSessions,
     pub(crate) read_only: ReadOnly,
@@ -265,6 +267,7 @@ impl Node {
             queued: tree.last_zxid(),
             applied: tree.last_zxid(),
             applied_for_own_client: false,
+            is_interrupted: false,
             clock: SessionClock::new(config.tick),
             local: LocalSessions::new(config.tick),
             read_only: ReadOnly::new(config.tick, now.time),

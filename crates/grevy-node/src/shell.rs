@@ -25,11 +25,16 @@ pub trait Shell {
     /// the tasks in their order, and sets the timer. The output of connections may be sent after
     /// that, once the node is unlocked.
     fn settle(&mut self) {
-        if self.node().is_some_and(|node| node.has_committed()) {
-            self.apply_committed();
-        }
-        while let Some(output) = self.node().and_then(Node::poll) {
-            self.carry_out(output);
+        loop {
+            if self.node().is_some_and(|node| node.has_committed()) {
+                self.apply_committed();
+            }
+            while let Some(output) = self.node().and_then(Node::poll) {
+                self.carry_out(output);
+            }
+            if !self.node().is_some_and(Node::take_interruption) {
+                break;
+            }
         }
         self.finish();
     }

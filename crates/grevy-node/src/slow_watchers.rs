@@ -1,43 +1,41 @@
-//! Slows down the writers whose events pile up for watchers that read too slowly.
+//! Slows down the writers whose events pile up: for watchers that read too slowly, or at a server with many watchers.
 //!
 //! Events cannot wait in a socket as requests do. Without a brake, one quick writer would get every slower watcher
 //! disconnected. Therefore a writer owes time for each event that it causes for a watcher that [lags](Clients::lags).
 //! While the debt is large, the writer's server does not read from it. Writers of other znodes notice nothing.
 //!
+//! A server [weighs](crate::effort) its own clients' writes by their events. It cannot do so for other servers' clients,
+//! and the quorum does not wait for it. These writers therefore also owe time for each write with many events.
+//!
 //! The watcher's server keeps the debts, and asks the writer's server again and again to hold the writer back.
 //! This only delays requests that no node has yet. No guarantee depends on it.
 
+mod debts;
+mod holds;
+
 use crate::clients::Clients;
-use crate::connection::{ClientId, Connection};
+use crate::connection::ClientId;
 use crate::node::Node;
 use crate::session_clock::Owner;
 use crate::time::{Now, Time};
-use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::vec::Vec;
-use core::cmp::Reverse;
 use core::time::Duration;
+use debts::Debts;
 use grevy_proto::SessionId;
 use grevy_proto::quorum::Packet;
+use holds::Holds;
 
 /// Bytes of events that all writers together may cause for lagging watchers in each microsecond. This is about the pace
 /// of a Java ensemble. Watchers that are slower still cannot slow writers down any further.
 const RATE: u64 = 1;
+/// Events that all writers at other servers may cause here in each microsecond. This takes about half of a processor.
+const REMOTE_RATE: u64 = 3;
+/// Sending so many events takes about as long as a beat.
+const EVENTS_IN_BEAT: usize = 1 << 16;
 /// Most lagging watchers for whom one event counts. Many watchers share the server's network, so each may be slower.
 pub(crate) const MOST_WATCHERS: usize = 16;
-/// A writer with a smaller debt goes on.
-const GRACE: Duration = Duration::from_millis(50);
-/// The largest debt.
-const MOST_DEBT: Duration = Duration::from_secs(5);
-/// Most writers that a server holds back at each beat. Each may take a packet to another server.
-const MOST_HELD: usize = 256;
 /// Interval in which debts and holds are looked at.
 const BEAT: Duration = Duration::from_millis(10);
-/// Time for which a writer is held back after the last request for that.
-const LEASE: Duration = Duration::from_millis(25);
-/// A writer that is held back gets one write through in this time, or in a quarter of its session's timeout.
-/// Its pings wait behind its writes, so only these replies keep it from leaving.
-const LONGEST: Duration = Duration::from_secs(1);
 /// Least time between two lines in the log.
 const REMINDER: Duration = Duration::from_secs(60);
 
@@ -49,33 +47,20 @@ pub(crate) struct Flood {
     pub watcher: ClientId,
 }
 
-/// The debts to this server's watchers, and this server's writers that are held back.
+/// The debts for events at this server, and this server's writers that are held back.
 #[derive(Debug, Default)]
 pub(crate) struct SlowWatchers {
-    debts: BTreeMap<SessionId, Debt>,
-    holds: BTreeMap<ClientId, Hold>,
+    /// Debts to watchers that lag. Each names one of these watchers.
+    to_watchers: Debts<ClientId>,
+    /// Debts of other servers' clients for the work of this server.
+    to_server: Debts<()>,
+    /// Events of other servers' clients since the last beat.
+    remote_events: usize,
+    holds: Holds,
     /// The next beat, while there are debts or holds.
     beat: Option<Time>,
-    /// When the log may tell of a slow watcher again.
+    /// When the log may tell of a writer again.
     next_note: Time,
-}
-
-#[derive(Debug, Clone, Copy)]
-struct Debt {
-    /// The time at which the debt is paid.
-    end: Time,
-    /// The debt is from more than one write. Holding a writer back gains nothing otherwise.
-    is_repeated: bool,
-    /// The debt is also over once this watcher lags no longer.
-    watcher: ClientId,
-}
-
-#[derive(Debug, Clone, Copy)]
-struct Hold {
-    /// The end, unless a server asks again.
-    until: Time,
-    /// The time at which one write passes in any case.
-    next_write: Time,
 }
 
 impl SlowWatchers {
@@ -84,68 +69,25 @@ impl SlowWatchers {
         self.beat
     }
 
-    /// Adds the time for a transaction's events to the debt of its session. All sessions with debts share the rate.
+    /// Whether the next beat is due by the work that was done. The node's time stands still while it applies.
+    pub fn is_overdue(&self) -> bool {
+        self.remote_events >= EVENTS_IN_BEAT
+    }
+
+    /// Charges a session for the events of a transaction that wait for lagging watchers.
     pub fn charge(&mut self, now: Time, session: SessionId, flood: Flood) {
-        let before = self.debts.remove(&session).map_or(now, |debt| debt.end);
-        let micros = flood.bytes as u64 * (self.debts.len() as u64 + 1) / RATE;
-        let end = (before.max(now) + Duration::from_micros(micros)).min(now + MOST_DEBT);
-        let debt = Debt {
-            end,
-            is_repeated: before > now,
-            watcher: flood.watcher,
-        };
-        self.debts.insert(session, debt);
+        let time = Duration::from_micros(flood.bytes as u64 / RATE);
+        self.to_watchers.add(now, session, time, flood.watcher);
         self.beat.get_or_insert(now);
     }
 
-    /// Forgets the debts that are over. Returns the sessions to hold back, each with a watcher that it waits for.
-    fn large_debts(&mut self, now: Time, clients: &impl Clients) -> Vec<(SessionId, ClientId)> {
-        let mut asked = BTreeMap::new();
-        let mut lags = |id| *asked.entry(id).or_insert_with(|| clients.lags(id));
-        self.debts
-            .retain(|_, debt| debt.end > now && lags(debt.watcher));
-        let is_large = |debt: &Debt| debt.is_repeated && debt.end > now + GRACE;
-        let mut large: Vec<_> = self.debts.iter().filter(|it| is_large(it.1)).collect();
-        if large.len() > MOST_HELD {
-            large.select_nth_unstable_by_key(MOST_HELD, |(id, debt)| (Reverse(debt.end), **id));
-        }
-        let largest = large.into_iter().take(MOST_HELD);
-        largest.map(|(id, debt)| (*id, debt.watcher)).collect()
-    }
-
-    /// Begins or prolongs the hold on a connection.
-    fn hold(&mut self, now: Time, client: ClientId, clients: &impl Clients) {
-        let until = now + LEASE;
-        let hold = self.holds.entry(client).or_insert_with(|| {
-            let next_write = let_one_pass(now, client, clients);
-            Hold { until, next_write }
-        });
-        hold.until = until;
+    /// Charges a session of another server for the many events of a transaction.
+    pub fn charge_remote(&mut self, now: Time, session: SessionId, events: usize) {
+        let time = Duration::from_micros(events as u64 / REMOTE_RATE);
+        self.to_server.add(now, session, time, ());
+        self.remote_events += events;
         self.beat.get_or_insert(now + BEAT);
     }
-
-    /// Lets connections go on whose holds are over, and lets one write of those pass that have waited long.
-    fn release(&mut self, now: Time, clients: &impl Clients) {
-        self.holds.retain(|&client, hold| {
-            if now >= hold.until {
-                clients.with(client, Connection::release);
-                clients.hurry(client);
-            } else if now >= hold.next_write {
-                hold.next_write = let_one_pass(now, client, clients);
-                clients.hurry(client);
-            }
-            now < hold.until
-        });
-    }
-}
-
-/// Lets a connection go on up to its next write. Returns the time at which a further write must pass.
-fn let_one_pass(now: Time, client: ClientId, clients: &impl Clients) -> Time {
-    let timeout = clients.with(client, |connection| {
-        connection.hold_after_write();
-        connection.timeout()
-    });
-    now + timeout.map_or(LONGEST, |timeout| LONGEST.min(timeout / 4))
 }
 
 impl Node {
@@ -157,20 +99,26 @@ impl Node {
 
     /// Holds writers back and lets them go on, if a beat is due.
     pub(crate) fn wait_for_watchers(&mut self, now: Now, clients: &impl Clients) {
-        if self.slow_watchers.beat.is_none_or(|beat| now.time < beat) {
+        let state = &mut self.slow_watchers;
+        if state.beat.is_none_or(|beat| now.time < beat) && !state.is_overdue() {
             return;
         }
-        let debtors = self.slow_watchers.large_debts(now.time, clients);
-        for &(session, _) in &debtors {
+        state.remote_events = 0;
+        let to_watchers = state.to_watchers.large(now.time, |id| clients.lags(id));
+        let to_server = state.to_server.large(now.time, |()| true);
+        let debtors = to_watchers.iter().map(|debt| debt.0);
+        for session in debtors.chain(to_server.iter().map(|debt| debt.0)) {
             self.hold_writer(now, clients, session);
         }
-        if let Some(&(writer, watcher)) = debtors.first() {
+        if let Some(&(writer, watcher)) = to_watchers.first() {
             self.tell_of_slow_watcher(now, clients, writer, watcher);
+        } else if let Some(&(writer, ())) = to_server.first() {
+            self.tell_of_many_watchers(now, writer);
         }
         let state = &mut self.slow_watchers;
-        state.release(now.time, clients);
-        let is_over = state.debts.is_empty() && state.holds.is_empty();
-        state.beat = (!is_over).then_some(now.time + BEAT);
+        state.holds.loosen(now.time, clients);
+        let has_debts = !state.to_watchers.is_empty() || !state.to_server.is_empty();
+        state.beat = (has_debts || !state.holds.is_empty()).then_some(now.time + BEAT);
         self.follow_up(now);
     }
 
@@ -204,7 +152,8 @@ impl Node {
     ) -> bool {
         let client = self.serving(session);
         if let Some(client) = client {
-            self.slow_watchers.hold(now.time, client, clients);
+            self.slow_watchers.holds.hold(now.time, client, clients);
+            self.slow_watchers.beat.get_or_insert(now.time + BEAT);
         }
         client.is_some()
     }
@@ -226,45 +175,14 @@ impl Node {
             ));
         }
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Clients that all lag.
-    struct Lagging;
-
-    impl Clients for Lagging {
-        fn with<R>(&self, _: ClientId, _: impl FnOnce(&mut Connection) -> R) -> Option<R> {
-            None
+    fn tell_of_many_watchers(&mut self, now: Now, writer: SessionId) {
+        if now.time >= self.slow_watchers.next_note {
+            self.slow_watchers.next_note = now.time + REMINDER;
+            self.note(format!(
+                "this server has millions of watch events a second to send, so the writes of session {writer} are \
+                 slowed down; if that goes on, spread the watchers over more servers"
+            ));
         }
-
-        fn lags(&self, _: ClientId) -> bool {
-            true
-        }
-    }
-
-    /// Lets each of `sessions` write so often. Returns the number of those that are held back.
-    fn held(sessions: i64, writes: usize) -> usize {
-        let mut state = SlowWatchers::default();
-        let flood = Flood {
-            bytes: 100_000,
-            watcher: ClientId(1),
-        };
-        for session in (1..=sessions).map(SessionId) {
-            (0..writes).for_each(|_| state.charge(Time(0), session, flood));
-        }
-        state.large_debts(Time(0), &Lagging).len()
-    }
-
-    #[test]
-    fn sessions_that_have_written_once_are_not_held_back() {
-        assert_eq!([held(10, 1), held(10, 2)], [0, 10]);
-    }
-
-    #[test]
-    fn thousands_of_debtors_cause_a_limited_number_of_requests() {
-        assert_eq!(held(5000, 2), MOST_HELD);
     }
 }

@@ -18,17 +18,8 @@ pub(super) struct Writing {
     last_weight: u32,
     /// Number of further writes that need not look at the watches.
     skips: u8,
-    hold: Hold,
-}
-
-/// Whether the connection waits for slow watchers.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-enum Hold {
-    #[default]
-    No,
-    /// It accepts requests up to its next write.
-    AfterWrite,
-    Yes,
+    /// Number of writes after which the connection waits for watchers, if it has to.
+    allowed: Option<u16>,
 }
 
 impl Writing {
@@ -38,8 +29,8 @@ impl Writing {
         if !op.is_change() {
             return 0;
         }
-        if self.hold == Hold::AfterWrite {
-            self.hold = Hold::Yes;
+        if let Some(allowed) = &mut self.allowed {
+            *allowed = allowed.saturating_sub(1);
         }
         if self.skips > 0 && op != OpCode::Multi {
             self.skips -= 1;
@@ -54,7 +45,7 @@ impl Writing {
     }
 
     pub(super) fn is_held(&self) -> bool {
-        self.hold == Hold::Yes
+        self.allowed == Some(0)
     }
 }
 
@@ -65,13 +56,13 @@ impl Connection {
         self.writing.last_weight as usize
     }
 
-    /// Accepts one more write, and then no frame until this function or [`Connection::release`] is called.
-    pub(crate) fn hold_after_write(&mut self) {
-        self.writing.hold = Hold::AfterWrite;
+    /// Accepts so many more writes, and then no frame until this function or [`Connection::release`] is called.
+    pub(crate) fn hold_after(&mut self, writes: u16) {
+        self.writing.allowed = Some(writes);
     }
 
     /// Ends the wait for slow watchers.
     pub(crate) fn release(&mut self) {
-        self.writing.hold = Hold::No;
+        self.writing.allowed = None;
     }
 }

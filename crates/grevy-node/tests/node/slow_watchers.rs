@@ -3,8 +3,9 @@
 use crate::cluster::{Cluster, create_record};
 use crate::turns::{OBSERVER, open, started};
 use grevy_node::ClientId;
+use grevy_proto::event::{EventType, encode_notification};
 use grevy_proto::request::{SetData, WatchOf};
-use grevy_proto::{Encode as _, OpCode};
+use grevy_proto::{Encode as _, OpCode, Zxid};
 use std::time::Duration;
 
 /// Length of the watched path. Each event for a lagging watcher costs its writer 20 ms.
@@ -16,6 +17,7 @@ type Place = (usize, ClientId);
 /// An ensemble with one znode, its watcher and its writer.
 struct Scene {
     cluster: Cluster,
+    watcher: Place,
     writer: Place,
 }
 
@@ -38,7 +40,12 @@ impl Scene {
         let watch = WatchOf { path, kind: 0 }.to_bytes();
         cluster.request(at, watcher, OpCode::AddWatch, &watch);
         cluster.set_lagging(at, Some(watcher));
-        Self { cluster, writer }
+        let watcher = (at, watcher);
+        Self {
+            cluster,
+            watcher,
+            writer,
+        }
     }
 
     fn set(&mut self, (at, client): Place, path: &str) {
@@ -76,6 +83,26 @@ impl Scene {
     fn catch_up(&mut self) {
         (0..self.cluster.len()).for_each(|at| self.cluster.set_lagging(at, None));
     }
+}
+
+/// An ensemble in which 500 quick clients of one server watch the root. A writer has set it 600 times at once.
+fn crowded(watchers: usize, writer: usize) -> (Scene, Vec<Place>) {
+    let mut scene = Scene::new(watchers, writer);
+    let at = scene.watcher.0;
+    let path = "/".into();
+    let watch = WatchOf { path, kind: 0 }.to_bytes();
+    let mut join = |_| {
+        let client = open(&mut scene.cluster, at);
+        scene.cluster.request(at, client, OpCode::AddWatch, &watch);
+        scene.cluster.output(at, client);
+        (at, client)
+    };
+    let crowd = (0..500).map(&mut join).collect();
+    scene.catch_up();
+    (0..600).for_each(|_| scene.set(scene.writer, "/"));
+    scene.cluster.finish_all();
+    scene.write_after(10);
+    (scene, crowd)
 }
 
 fn path() -> String {
@@ -163,4 +190,54 @@ fn the_log_names_watcher_and_writer_once() {
     let words = format!("the writes of session {} are slowed down", writer.unwrap());
     let notes = scene.cluster.notes();
     assert_eq!(notes.iter().filter(|it| it.contains(&words)).count(), 1);
+}
+
+#[test]
+fn a_writer_waits_for_another_server_that_has_very_many_events_to_send() {
+    for (watchers, writer) in [(0, 1), (1, 0), (1, 2), (3, 1)] {
+        let (mut scene, _) = crowded(watchers, writer);
+        let writes = [20, 100].map(|millis| scene.write_after(millis));
+        assert_eq!(writes, [false, true], "{watchers} and {writer}");
+        let notes = scene.cluster.notes();
+        assert!(notes.iter().any(|it| it.contains("spread the watchers")));
+    }
+}
+
+/// The server counts these events among its writes under way instead.
+#[test]
+fn a_writer_at_the_server_of_many_quick_watchers_is_not_held_back() {
+    let (mut scene, _) = crowded(1, 1);
+    assert!(scene.write_after(20));
+}
+
+#[test]
+fn a_leader_that_asks_to_hold_a_writer_back_still_sends_all_events_at_once() {
+    let (mut scene, crowd) = crowded(0, 1);
+    let mut event = Vec::new();
+    encode_notification(Zxid(0), EventType::NodeDataChanged, "/", &mut event);
+    for (at, client) in crowd {
+        assert_eq!(scene.cluster.output(at, client).len(), 600 * event.len());
+    }
+}
+
+#[test]
+fn a_hold_ends_step_by_step() {
+    let mut scene = Scene::new(0, 0);
+    scene.flood(40);
+    scene.catch_up();
+    let (at, client) = scene.writer;
+    let cluster = &mut scene.cluster;
+    let mut steps = Vec::new();
+    for _ in 0..4 {
+        let goes_on = |cluster: &Cluster| cluster.is_receptive(at, client);
+        cluster.run_within("the next step", Duration::from_millis(50), goes_on);
+        let mut writes = 0;
+        while goes_on(cluster) && writes < 100 {
+            cluster.create(at, client, "/a");
+            cluster.finish_all();
+            writes += 1;
+        }
+        steps.push(writes);
+    }
+    assert_eq!(steps, [4, 8, 16, 32]);
 }

@@ -92,7 +92,8 @@ impl Shell for Call<'_> {
         let watches = &*self.driver.watches;
         self.node
             .apply_committed(self.now, &mut access, watches, clients);
-        self.after.exceeded_quotas = access.tree().take_exceeded_quotas();
+        let exceeded = access.tree().take_exceeded_quotas();
+        self.after.exceeded_quotas.extend(exceeded);
         let waited = access.applying.take_waiting();
         self.after.need_whole_tree.extend(waited);
     }

@@ -1,0 +1,88 @@
+//! The connections of this server that are held back for their watch events.
+//!
+//! A hold ends step by step. Otherwise, a writer would send thousands of writes before a server could ask again.
+
+use super::BEAT;
+use crate::clients::Clients;
+use crate::connection::{ClientId, Connection};
+use crate::time::Time;
+use alloc::collections::BTreeMap;
+use core::time::Duration;
+
+/// Time for which a writer is held back after the last request for that.
+const LEASE: Duration = Duration::from_millis(25);
+/// A writer that is held back gets one write through in this time, or in a quarter of its session's timeout.
+/// Its pings wait behind its writes, so only these replies keep it from leaving.
+const LONGEST: Duration = Duration::from_secs(1);
+/// Writes that pass in the first beat after a hold. The number doubles with each beat.
+const FIRST_STEP: u16 = 4;
+/// A connection is free once more writes would pass in a beat.
+const LAST_STEP: u16 = 4096;
+
+/// The holds.
+#[derive(Debug, Default)]
+pub(super) struct Holds(BTreeMap<ClientId, Hold>);
+
+#[derive(Debug, Clone, Copy)]
+struct Hold {
+    /// The time of the next step, unless a server asks again.
+    until: Time,
+    /// Writes that pass at the next step.
+    step: u16,
+    /// The time at which one write passes in any case. `None` while the hold is ending.
+    next_write: Option<Time>,
+}
+
+impl Holds {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Begins or prolongs the hold on a connection.
+    pub fn hold(&mut self, now: Time, client: ClientId, clients: &impl Clients) {
+        let hold = self.0.entry(client).or_insert(Hold {
+            until: now,
+            step: FIRST_STEP,
+            next_write: None,
+        });
+        hold.until = now + LEASE;
+        if hold.next_write.is_none() {
+            // The last step or the one before it was too large.
+            hold.step = FIRST_STEP.max(hold.step / 8);
+            hold.next_write = Some(let_one_pass(now, client, clients));
+            clients.hurry(client);
+        }
+    }
+
+    /// Takes the next step for the holds that are ending. Lets one write of those pass that have waited long.
+    pub fn loosen(&mut self, now: Time, clients: &impl Clients) {
+        self.0.retain(|&client, hold| {
+            let is_over = now >= hold.until && hold.step > LAST_STEP;
+            if is_over {
+                clients.with(client, Connection::release);
+            } else if now >= hold.until {
+                clients.with(client, |connection| connection.hold_after(hold.step));
+                *hold = Hold {
+                    until: now + BEAT,
+                    step: hold.step * 2,
+                    next_write: None,
+                };
+            } else if hold.next_write.is_some_and(|due| now >= due) {
+                hold.next_write = Some(let_one_pass(now, client, clients));
+            } else {
+                return true;
+            }
+            clients.hurry(client);
+            !is_over
+        });
+    }
+}
+
+/// Lets a connection go on up to its next write. Returns the time at which a further write must pass.
+fn let_one_pass(now: Time, client: ClientId, clients: &impl Clients) -> Time {
+    let timeout = clients.with(client, |connection| {
+        connection.hold_after(1);
+        connection.timeout()
+    });
+    now + timeout.map_or(LONGEST, |timeout| LONGEST.min(timeout / 4))
+}
