@@ -215,5 +215,8 @@ impl Node {
         let is_new = request.op == OpCode::CreateSession;
         let has_session = is_new || self.clock.admit(request.session, owner);
         self.decide(now, tree, Asker::Learner { has_session }, &request);
+        if is_new {
+            self.clock.expect_reports(request.session, link);
+        }
     }
 }

@@ -132,6 +132,14 @@ impl SessionClock {
         }
     }
 
+    /// Notes that a session was opened through the learner behind `link`. That learner may be late with its first report.
+    pub(crate) fn expect_reports(&mut self, session: SessionId, link: LinkId) {
+        let entry = self.sessions.get_mut(&session);
+        if let Some(entry) = entry.filter(|entry| entry.owner.is_none()) {
+            entry.reporter.get_or_insert(link);
+        }
+    }
+
     /// Notes that the learner behind `link` heard the session, which has this timeout.
     pub fn touch(&mut self, session: SessionId, timeout: Duration, link: LinkId, now: Time) {
         if let Some(entry) = self.sessions.get_mut(&session).filter(|e| !e.closing) {

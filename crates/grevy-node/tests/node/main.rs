@@ -10,6 +10,7 @@ mod effort;
 mod elections;
 mod ensemble;
 mod everything;
+mod late_learners;
 mod limits;
 mod limits_of_ensembles;
 mod local_sessions;

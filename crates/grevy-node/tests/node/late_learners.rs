@@ -1,0 +1,22 @@
+//! Sessions at a learner that is late with its reports.
+
+use crate::turns::{OBSERVER, open, started};
+use std::time::Duration;
+
+/// The session's timeout is ten seconds.
+#[test]
+fn a_session_that_was_never_reported_waits_for_its_learner_for_twice_its_timeout() {
+    for is_observer in [false, true] {
+        let (mut cluster, [leader, follower, _]) = started(|it| it.sync_limit = 60);
+        cluster.run_for(Duration::from_secs(1));
+        let at = if is_observer { OBSERVER } else { follower };
+        let client = open(&mut cluster, at);
+        let session = cluster.session(at, client).unwrap();
+        cluster.behind.insert(at);
+        let is_open = [18, 4].map(|seconds| {
+            cluster.run_for(Duration::from_secs(seconds));
+            cluster.knows_session(leader, session)
+        });
+        assert_eq!(is_open, [true, false], "server {at}");
+    }
+}
