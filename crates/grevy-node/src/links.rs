@@ -7,6 +7,7 @@ use crate::node::Node;
 use crate::pace::REPORT;
 use crate::request::{Asker, Request, named_path};
 use crate::session_clock::Owner;
+use crate::slow_watchers::Lease;
 use crate::time::Now;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -137,7 +138,7 @@ impl Node {
                 } else if self.relays_for(link) {
                     self.relay_revalidation(clients, link, session, timeout);
                 } else if from_leader {
-                    self.hold_own_writer(now, clients, session);
+                    self.hold_own_writer(now, clients, session, Lease::from_flag(timeout != 0));
                 }
             }
             Packet::Ping { heard: None, zxid } => {
@@ -164,7 +165,7 @@ impl Node {
                 } else if from_leader {
                     self.session_judged(now, clients, session, valid);
                 } else if from_learner {
-                    self.hold_writer(now, clients, session);
+                    self.hold_writer(now, clients, session, Lease::from_flag(valid));
                 }
             }
             Packet::Sync => {

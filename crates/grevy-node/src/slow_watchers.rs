@@ -1,17 +1,16 @@
 //! Slows down the writers whose events pile up: for watchers that read too slowly, or at a server with many watchers.
 //!
 //! Events cannot wait in a socket as requests do. Without a brake, one quick writer would get every slower watcher
-//! disconnected. Therefore a writer owes time for each event that it causes for a watcher that [lags](Clients::lags).
+//! disconnected. Therefore a writer [owes time](debts) for each event that it causes for a watcher that [lags](Clients::lags).
 //! While the debt is large, the writer's server does not read from it. Writers of other znodes notice nothing.
+//! The same happens while another server is [overloaded](overload) with the writer's events.
 //!
-//! A server [weighs](crate::effort) its own clients' writes by their events. It cannot do so for other servers' clients,
-//! and the quorum does not wait for it. These writers therefore also owe time for each write with many events.
-//!
-//! The watcher's server keeps the debts, and asks the writer's server again and again to hold the writer back.
+//! The watcher's server does the counting, and asks the writer's server again and again to [hold](holds) the writer back.
 //! This only delays requests that no node has yet. No guarantee depends on it.
 
 mod debts;
 mod holds;
+mod overload;
 
 use crate::clients::Clients;
 use crate::connection::ClientId;
@@ -19,21 +18,20 @@ use crate::node::Node;
 use crate::session_clock::Owner;
 use crate::time::{Now, Time};
 use alloc::format;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
 use core::time::Duration;
 use debts::Debts;
 use grevy_proto::SessionId;
 use grevy_proto::quorum::Packet;
 use holds::Holds;
+pub(crate) use holds::Lease;
+use overload::{Overload, Verdict};
 
-/// Bytes of events that all writers together may cause for lagging watchers in each microsecond. This is about the pace
-/// of a Java ensemble. Watchers that are slower still cannot slow writers down any further.
-const RATE: u64 = 1;
-/// Events that all writers at other servers may cause here in each microsecond. This takes about half of a processor.
-const REMOTE_RATE: u64 = 3;
-/// Sending so many events takes about as long as a beat.
-const EVENTS_IN_BEAT: usize = 1 << 16;
 /// Most lagging watchers for whom one event counts. Many watchers share the server's network, so each may be slower.
 pub(crate) const MOST_WATCHERS: usize = 16;
+/// Most writers that a server holds back at each beat for one reason. Each may take a packet to another server.
+const MOST_HELD: usize = 256;
 /// Interval in which debts and holds are looked at.
 const BEAT: Duration = Duration::from_millis(10);
 /// Least time between two lines in the log.
@@ -47,17 +45,13 @@ pub(crate) struct Flood {
     pub watcher: ClientId,
 }
 
-/// The debts for events at this server, and this server's writers that are held back.
+/// The writers whose events pile up at this server, and this server's writers that are held back.
 #[derive(Debug, Default)]
 pub(crate) struct SlowWatchers {
-    /// Debts to watchers that lag. Each names one of these watchers.
-    to_watchers: Debts<ClientId>,
-    /// Debts of other servers' clients for the work of this server.
-    to_server: Debts<()>,
-    /// Events of other servers' clients since the last beat.
-    remote_events: usize,
+    debts: Debts,
+    overload: Overload,
     holds: Holds,
-    /// The next beat, while there are debts or holds.
+    /// The next beat, while there are such writers.
     beat: Option<Time>,
     /// When the log may tell of a writer again.
     next_note: Time,
@@ -71,23 +65,29 @@ impl SlowWatchers {
 
     /// Whether the next beat is due by the work that was done. The node's time stands still while it applies.
     pub fn is_overdue(&self) -> bool {
-        self.remote_events >= EVENTS_IN_BEAT
+        self.overload.is_behind()
     }
 
     /// Charges a session for the events of a transaction that wait for lagging watchers.
     pub fn charge(&mut self, now: Time, session: SessionId, flood: Flood) {
-        let time = Duration::from_micros(flood.bytes as u64 / RATE);
-        self.to_watchers.add(now, session, time, flood.watcher);
+        self.debts.add(now, session, flood);
         self.beat.get_or_insert(now);
     }
 
     /// Charges a session of another server for the many events of a transaction.
     pub fn charge_remote(&mut self, now: Time, session: SessionId, events: usize) {
-        let time = Duration::from_micros(events as u64 / REMOTE_RATE);
-        self.to_server.add(now, session, time, ());
-        self.remote_events += events;
+        self.overload.count(session, events);
         self.beat.get_or_insert(now + BEAT);
     }
+}
+
+/// Keeps the [`MOST_HELD`] items with the largest keys.
+fn largest<T, K: Ord>(mut items: Vec<T>, key: impl Fn(&T) -> K) -> Vec<T> {
+    if items.len() > MOST_HELD {
+        items.select_nth_unstable_by_key(MOST_HELD, |item| Reverse(key(item)));
+        items.truncate(MOST_HELD);
+    }
+    items
 }
 
 impl Node {
@@ -103,40 +103,51 @@ impl Node {
         if state.beat.is_none_or(|beat| now.time < beat) && !state.is_overdue() {
             return;
         }
-        state.remote_events = 0;
-        let to_watchers = state.to_watchers.large(now.time, |id| clients.lags(id));
-        let to_server = state.to_server.large(now.time, |()| true);
-        let debtors = to_watchers.iter().map(|debt| debt.0);
-        for session in debtors.chain(to_server.iter().map(|debt| debt.0)) {
-            self.hold_writer(now, clients, session);
+        let debtors = state.debts.large(now.time, |id| clients.lags(id));
+        let (remote, lease) = match state.overload.beat() {
+            Verdict::Hold(sessions) => (sessions, Lease::Long),
+            Verdict::Release(sessions) => (sessions, Lease::Short),
+        };
+        for &(session, _) in &debtors {
+            self.hold_writer(now, clients, session, Lease::Short);
         }
-        if let Some(&(writer, watcher)) = to_watchers.first() {
+        for &session in &remote {
+            self.hold_writer(now, clients, session, lease);
+        }
+        if let Some(&(writer, watcher)) = debtors.first() {
             self.tell_of_slow_watcher(now, clients, writer, watcher);
-        } else if let Some(&(writer, ())) = to_server.first() {
-            self.tell_of_many_watchers(now, writer);
+        } else if let Some(&writer) = remote.first().filter(|_| lease == Lease::Long) {
+            self.tell_of_overload(now, writer);
         }
         let state = &mut self.slow_watchers;
         state.holds.loosen(now.time, clients);
-        let has_debts = !state.to_watchers.is_empty() || !state.to_server.is_empty();
-        state.beat = (has_debts || !state.holds.is_empty()).then_some(now.time + BEAT);
+        let is_over = state.debts.is_empty() && state.overload.is_empty() && state.holds.is_empty();
+        state.beat = (!is_over).then_some(now.time + BEAT);
         self.follow_up(now);
     }
 
     /// Holds a session's writes back for a moment, or asks the next server on the way to the session.
     /// Each packet is a REVALIDATE in the wrong direction, which earlier versions ignore.
-    pub(crate) fn hold_writer(&mut self, now: Now, clients: &impl Clients, session: SessionId) {
-        if self.hold_own_writer(now, clients, session) {
+    pub(crate) fn hold_writer(
+        &mut self,
+        now: Now,
+        clients: &impl Clients,
+        session: SessionId,
+        lease: Lease,
+    ) {
+        if self.hold_own_writer(now, clients, session, lease) {
             return;
         }
+        let is_long = lease == Lease::Long;
         if let Some(link) = self.peer.leader_link().filter(|_| self.has_grevy_leader()) {
-            let valid = false;
+            let valid = is_long;
             self.peer.send(link, Packet::Revalidated { session, valid });
         }
         for link in self.peer.grevy_learners() {
             // A leader does not know where local sessions are.
             let home = Owner::Learner(self.learner(link));
             if self.clock.owner(session).is_none_or(|owner| owner == home) {
-                let timeout = 0;
+                let timeout = is_long.into();
                 self.peer
                     .send(link, Packet::Revalidate { session, timeout });
             }
@@ -149,10 +160,13 @@ impl Node {
         now: Now,
         clients: &impl Clients,
         session: SessionId,
+        lease: Lease,
     ) -> bool {
         let client = self.serving(session);
         if let Some(client) = client {
-            self.slow_watchers.holds.hold(now.time, client, clients);
+            self.slow_watchers
+                .holds
+                .hold(now.time, client, lease, clients);
             self.slow_watchers.beat.get_or_insert(now.time + BEAT);
         }
         client.is_some()
@@ -176,12 +190,12 @@ impl Node {
         }
     }
 
-    fn tell_of_many_watchers(&mut self, now: Now, writer: SessionId) {
-        if now.time >= self.slow_watchers.next_note {
+    fn tell_of_overload(&mut self, now: Now, writer: SessionId) {
+        if now.time >= self.slow_watchers.next_note && self.has_grevy_leader() {
             self.slow_watchers.next_note = now.time + REMINDER;
             self.note(format!(
-                "this server has millions of watch events a second to send, so the writes of session {writer} are \
-                 slowed down; if that goes on, spread the watchers over more servers"
+                "the writes of session {writer} cause more watch events than this server can send at once, so it asks \
+                 the session's server to slow them down; if that goes on, spread the watchers over more servers"
             ));
         }
     }

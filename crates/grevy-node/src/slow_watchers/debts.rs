@@ -1,82 +1,85 @@
-//! The time that sessions owe for their watch events.
+//! The time that sessions owe for the events of watchers that lag.
 
+use super::{Flood, largest};
+use crate::connection::ClientId;
 use crate::time::Time;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use core::cmp::Reverse;
 use core::time::Duration;
 use grevy_proto::SessionId;
 
+/// Bytes of events that all writers together may cause for lagging watchers in each microsecond. This is about the pace
+/// of a Java ensemble. Watchers that are slower still cannot slow writers down any further.
+const RATE: u64 = 1;
 /// A writer with a smaller debt goes on.
 const GRACE: Duration = Duration::from_millis(50);
 /// The largest debt.
 const MOST_DEBT: Duration = Duration::from_secs(5);
-/// Most writers that a server holds back at each beat. Each may take a packet to another server.
-const MOST_HELD: usize = 256;
 
-/// The debts of sessions that share one rate. Each debt names a creditor `C`.
-#[derive(Debug)]
-pub(super) struct Debts<C>(BTreeMap<SessionId, Debt<C>>);
+/// The debts of all sessions.
+#[derive(Debug, Default)]
+pub(super) struct Debts(BTreeMap<SessionId, Debt>);
 
 #[derive(Debug, Clone, Copy)]
-struct Debt<C> {
+struct Debt {
     /// The time at which the debt is paid.
     end: Time,
     /// The debt is from more than one write. Holding a writer back gains nothing otherwise.
     is_repeated: bool,
-    creditor: C,
+    /// The debt is also over once this watcher lags no longer.
+    watcher: ClientId,
 }
 
-impl<C> Default for Debts<C> {
-    fn default() -> Self {
-        Self(BTreeMap::new())
-    }
-}
-
-impl<C: Copy + Ord> Debts<C> {
+impl Debts {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Adds to the debt of a session. The `time` counts once for each session with a debt.
-    pub fn add(&mut self, now: Time, session: SessionId, time: Duration, creditor: C) {
+    /// Adds the time for a transaction's events to the debt of its session. All sessions with debts share the rate.
+    pub fn add(&mut self, now: Time, session: SessionId, flood: Flood) {
         let before = self.0.remove(&session).map_or(now, |debt| debt.end);
-        let sharers = u32::try_from(self.0.len() + 1).unwrap_or(u32::MAX);
+        let micros = flood.bytes as u64 * (self.0.len() as u64 + 1) / RATE;
         let debt = Debt {
-            end: (before.max(now) + time.saturating_mul(sharers)).min(now + MOST_DEBT),
+            end: (before.max(now) + Duration::from_micros(micros)).min(now + MOST_DEBT),
             is_repeated: before > now,
-            creditor,
+            watcher: flood.watcher,
         };
         self.0.insert(session, debt);
     }
 
-    /// Forgets the debts that are paid, or whose creditor `insists` no longer. Returns the sessions to hold back.
-    pub fn large(&mut self, now: Time, insists: impl Fn(C) -> bool) -> Vec<(SessionId, C)> {
+    /// Forgets the debts that are over. Returns the sessions to hold back, each with a watcher that it waits for.
+    pub fn large(
+        &mut self,
+        now: Time,
+        lags: impl Fn(ClientId) -> bool,
+    ) -> Vec<(SessionId, ClientId)> {
         let mut asked = BTreeMap::new();
-        let mut insists = |creditor| *asked.entry(creditor).or_insert_with(|| insists(creditor));
+        let mut lags = |id| *asked.entry(id).or_insert_with(|| lags(id));
         self.0
-            .retain(|_, debt| debt.end > now && insists(debt.creditor));
-        let is_large = |debt: &Debt<C>| debt.is_repeated && debt.end > now + GRACE;
-        let mut large: Vec<_> = self.0.iter().filter(|it| is_large(it.1)).collect();
-        if large.len() > MOST_HELD {
-            large.select_nth_unstable_by_key(MOST_HELD, |(id, debt)| (Reverse(debt.end), **id));
-        }
-        let largest = large.into_iter().take(MOST_HELD);
-        largest.map(|(id, debt)| (*id, debt.creditor)).collect()
+            .retain(|_, debt| debt.end > now && lags(debt.watcher));
+        let is_large = |debt: &Debt| debt.is_repeated && debt.end > now + GRACE;
+        let large = self.0.iter().filter(|it| is_large(it.1)).collect();
+        let large = largest(large, |(id, debt)| (debt.end, **id)).into_iter();
+        large.map(|(id, debt)| (*id, debt.watcher)).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::slow_watchers::MOST_HELD;
 
     /// Lets each of `sessions` write so often. Returns the number of those that are held back.
     fn held(sessions: i64, writes: usize) -> usize {
         let mut debts = Debts::default();
+        let flood = Flood {
+            bytes: 100_000,
+            watcher: ClientId(1),
+        };
         for session in (1..=sessions).map(SessionId) {
-            (0..writes).for_each(|_| debts.add(Time(0), session, 2 * GRACE, ()));
+            (0..writes).for_each(|_| debts.add(Time(0), session, flood));
         }
-        debts.large(Time(0), |()| true).len()
+        debts.large(Time(0), |_| true).len()
     }
 
     #[test]

@@ -9,8 +9,6 @@ use crate::time::Time;
 use alloc::collections::BTreeMap;
 use core::time::Duration;
 
-/// Time for which a writer is held back after the last request for that.
-const LEASE: Duration = Duration::from_millis(25);
 /// A writer that is held back gets one write through in this time, or in a quarter of its session's timeout.
 /// Its pings wait behind its writes, so only these replies keep it from leaving.
 const LONGEST: Duration = Duration::from_secs(1);
@@ -18,6 +16,22 @@ const LONGEST: Duration = Duration::from_secs(1);
 const FIRST_STEP: u16 = 4;
 /// A connection is free once more writes would pass in a beat.
 const LAST_STEP: u16 = 4096;
+
+/// The time for which a request holds a writer back. A later request replaces it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Lease {
+    /// Somewhat more than two beats.
+    Short,
+    /// A second, because the server that asks is too busy to ask again soon.
+    Long,
+}
+
+impl Lease {
+    /// Reads the flag in a packet.
+    pub fn from_flag(is_long: bool) -> Self {
+        if is_long { Self::Long } else { Self::Short }
+    }
+}
 
 /// The holds.
 #[derive(Debug, Default)]
@@ -39,13 +53,16 @@ impl Holds {
     }
 
     /// Begins or prolongs the hold on a connection.
-    pub fn hold(&mut self, now: Time, client: ClientId, clients: &impl Clients) {
+    pub fn hold(&mut self, now: Time, client: ClientId, lease: Lease, clients: &impl Clients) {
         let hold = self.0.entry(client).or_insert(Hold {
             until: now,
             step: FIRST_STEP,
             next_write: None,
         });
-        hold.until = now + LEASE;
+        (hold.until, hold.step) = match lease {
+            Lease::Short => (now + Duration::from_millis(25), hold.step),
+            Lease::Long => (now + Duration::from_secs(1), FIRST_STEP),
+        };
         if hold.next_write.is_none() {
             // The last step or the one before it was too large.
             hold.step = FIRST_STEP.max(hold.step / 8);

@@ -101,7 +101,8 @@ fn crowded(watchers: usize, writer: usize) -> (Scene, Vec<Place>) {
     scene.catch_up();
     (0..600).for_each(|_| scene.set(scene.writer, "/"));
     scene.cluster.finish_all();
-    scene.write_after(10);
+    // A hold lets one write pass.
+    assert!(scene.write_after(0));
     (scene, crowd)
 }
 
@@ -193,14 +194,22 @@ fn the_log_names_watcher_and_writer_once() {
 }
 
 #[test]
-fn a_writer_waits_for_another_server_that_has_very_many_events_to_send() {
+fn a_writer_waits_until_another_server_has_sent_its_very_many_events() {
     for (watchers, writer) in [(0, 1), (1, 0), (1, 2), (3, 1)] {
         let (mut scene, _) = crowded(watchers, writer);
-        let writes = [20, 100].map(|millis| scene.write_after(millis));
+        let writes = [30, 50].map(|millis| scene.write_after(millis));
         assert_eq!(writes, [false, true], "{watchers} and {writer}");
         let notes = scene.cluster.notes();
         assert!(notes.iter().any(|it| it.contains("spread the watchers")));
     }
+}
+
+#[test]
+fn a_writer_waits_a_second_at_most_for_an_overloaded_server_that_dies() {
+    let (mut scene, _) = crowded(1, 2);
+    scene.cluster.kill(scene.watcher.0);
+    let writes = [900, 150, 0].map(|millis| scene.write_after(millis));
+    assert_eq!(writes, [false, true, true]);
 }
 
 /// The server counts these events among its writes under way instead.

@@ -1,0 +1,132 @@
+//! The writers at other servers whose events this server cannot send in time.
+//!
+//! A server [weighs](crate::effort) its own clients' writes by their events. It cannot do so for other servers' clients,
+//! and the quorum does not wait for it. So it would fall further and further behind.
+
+use super::{MOST_HELD, largest};
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use grevy_proto::SessionId;
+
+/// Sending so many events takes about as long as a beat.
+const EVENTS_IN_BEAT: usize = 1 << 16;
+/// The server has caught up after so many beats with fewer events. One beat may come between two batches.
+const CALM_BEATS: u8 = 2;
+/// A writer goes on if another one has caused this many times as many events.
+const MINOR: u64 = 16;
+/// Most writers that are counted. Counting begins anew after that.
+const MOST_WRITERS: usize = 16 * MOST_HELD;
+
+/// The events of other servers' clients since this server had caught up.
+#[derive(Debug, Default)]
+pub(super) struct Overload {
+    writers: BTreeMap<SessionId, Writer>,
+    /// Events since the last beat.
+    events: usize,
+    /// Beats since the last one with too many events.
+    calm_beats: u8,
+}
+
+#[derive(Debug, Default)]
+struct Writer {
+    events: u64,
+    /// The events are from more than one write. Holding a writer back gains nothing otherwise.
+    is_repeated: bool,
+    is_held: bool,
+}
+
+/// The result of a beat.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// The server is behind, and these sessions have to wait.
+    Hold(Vec<SessionId>),
+    /// These sessions may go on.
+    Release(Vec<SessionId>),
+}
+
+impl Overload {
+    pub fn is_empty(&self) -> bool {
+        self.writers.is_empty()
+    }
+
+    /// Whether there were more events since the last beat than can be sent in a beat.
+    pub fn is_behind(&self) -> bool {
+        self.events >= EVENTS_IN_BEAT
+    }
+
+    /// Counts the events of one write.
+    pub fn count(&mut self, session: SessionId, events: usize) {
+        if self.writers.len() >= MOST_WRITERS {
+            self.writers.clear();
+        }
+        let writer = self.writers.entry(session).or_default();
+        writer.is_repeated = writer.events > 0;
+        writer.events += events as u64;
+        self.events += events;
+    }
+
+    /// Decides which writers wait or go on.
+    pub fn beat(&mut self) -> Verdict {
+        let is_behind = self.is_behind();
+        self.events = 0;
+        if is_behind {
+            self.calm_beats = 0;
+            return Verdict::Hold(self.hold_largest());
+        }
+        self.calm_beats += 1;
+        if self.calm_beats < CALM_BEATS {
+            return Verdict::Release(Vec::new());
+        }
+        let writers = core::mem::take(self).writers.into_iter();
+        Verdict::Release(writers.filter(|it| it.1.is_held).map(|it| it.0).collect())
+    }
+
+    fn hold_largest(&mut self) -> Vec<SessionId> {
+        let most = self.writers.values().map(|it| it.events).max();
+        let is_major = |it: &Writer| it.is_repeated && Some(it.events * MINOR) > most;
+        let major = self.writers.iter_mut().filter(|it| is_major(it.1));
+        let hold = |(session, writer): (&SessionId, &mut Writer)| {
+            writer.is_held = true;
+            *session
+        };
+        let major = largest(major.collect(), |it| (it.1.events, *it.0));
+        major.into_iter().map(hold).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloc::vec;
+
+    /// Counts so many writes of each session, with a thousand events each.
+    fn after(writes: &[usize]) -> Overload {
+        let mut overload = Overload::default();
+        for (session, writes) in (0..).map(SessionId).zip(writes) {
+            (0..*writes).for_each(|_| overload.count(session, 1000));
+        }
+        overload
+    }
+
+    #[test]
+    fn only_writers_with_a_large_share_of_too_many_events_are_held_back() {
+        assert_eq!(after(&[60]).beat(), Verdict::Release(vec![]));
+        assert_eq!(after(&[1; 100]).beat(), Verdict::Hold(vec![]));
+        let held = vec![SessionId(0), SessionId(2)];
+        assert_eq!(after(&[100, 5, 20]).beat(), Verdict::Hold(held));
+    }
+
+    #[test]
+    fn writers_go_on_after_two_calm_beats() {
+        let mut overload = after(&[100, 5]);
+        overload.beat();
+        let released = [vec![], vec![SessionId(0)]].map(Verdict::Release);
+        assert_eq!([overload.beat(), overload.beat()], released);
+        assert!(overload.is_empty());
+    }
+
+    #[test]
+    fn a_lasting_overload_by_ever_new_sessions_takes_limited_memory() {
+        assert!(after(&[2; 10_000]).writers.len() <= MOST_WRITERS);
+    }
+}
