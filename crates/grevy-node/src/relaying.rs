@@ -12,7 +12,7 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use grevy_proto::quorum::{Forwarded, Packet};
-use grevy_proto::{OpCode, SessionId};
+use grevy_proto::{Decode as _, OpCode, SessionId};
 use grevy_zab::LinkId;
 
 /// Session checks at the leader, and where sessions came in last.
@@ -64,6 +64,13 @@ impl Revalidations {
         !matches!(self.homes.get(&session), Some(Some(_)))
     }
 
+    /// Notes a session that comes in at an observer, as if the observer's last report had named it.
+    fn expect_reports(&mut self, link: LinkId, session: SessionId, timeout: i32) {
+        if let Some(reported) = self.reports.get_mut(&link) {
+            reported.heard.insert(session, (timeout, reported.at));
+        }
+    }
+
     /// Notes a check for a client of this server.
     pub fn push_own(&mut self, session: SessionId, timeout: i32) {
         self.homes.insert(session, None);
@@ -103,6 +110,12 @@ impl Node {
         let home = self.revalidations.homes.get(&request.session);
         if home.is_some_and(|home| *home != Some(link)) {
             return;
+        }
+        if request.op == OpCode::CreateSession.wire()
+            && let Ok(timeout) = i32::from_bytes(&request.record)
+        {
+            self.revalidations
+                .expect_reports(link, request.session, timeout);
         }
         self.peer.send(leader, Packet::Request(request));
     }
@@ -151,6 +164,8 @@ impl Node {
         };
         if valid {
             self.also_heard.push((session, asked.timeout));
+            self.revalidations
+                .expect_reports(observer, session, asked.timeout);
         }
         let packet = Packet::Revalidated { session, valid };
         self.peer.send(observer, packet);

@@ -6,8 +6,11 @@ use std::time::Duration;
 /// The session's timeout is ten seconds.
 #[test]
 fn a_session_that_was_never_reported_waits_for_its_learner_for_twice_its_timeout() {
-    for is_observer in [false, true] {
-        let (mut cluster, [leader, follower, _]) = started(|it| it.sync_limit = 60);
+    for (is_observer, has_master) in [(false, false), (true, false), (true, true)] {
+        let (mut cluster, [leader, follower, _]) = started(|cluster| {
+            cluster.sync_limit = 60;
+            cluster.limits.observer_masters = has_master;
+        });
         cluster.run_for(Duration::from_secs(1));
         let at = if is_observer { OBSERVER } else { follower };
         let client = open(&mut cluster, at);
@@ -17,6 +20,6 @@ fn a_session_that_was_never_reported_waits_for_its_learner_for_twice_its_timeout
             cluster.run_for(Duration::from_secs(seconds));
             cluster.knows_session(leader, session)
         });
-        assert_eq!(is_open, [true, false], "server {at}");
+        assert_eq!(is_open, [true, false], "server {at}, {has_master}");
     }
 }
