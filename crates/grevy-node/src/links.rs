@@ -165,7 +165,11 @@ impl Node {
                 } else if from_leader {
                     self.session_judged(now, clients, session, valid);
                 } else if from_learner {
-                    self.hold_writer(now, clients, session, Lease::from_flag(valid));
+                    let lease = Lease::from_flag(valid);
+                    if lease == Lease::Long {
+                        self.learner_is_busy(now, link);
+                    }
+                    self.hold_writer(now, clients, session, lease);
                 }
             }
             Packet::Sync => {

@@ -351,6 +351,15 @@ impl Node {
         }
     }
 
+    /// Notes that a learner is at work, with pings behind that work. Its report counts as only just late, so that its
+    /// sessions go on waiting for the report.
+    pub(crate) fn learner_is_busy(&mut self, now: Now, link: LinkId) {
+        let just_late = self.config.tick + Duration::from_millis(1);
+        if let Some(last) = self.reports.get_mut(&link) {
+            *last = *last + (now.time - *last).saturating_sub(just_late);
+        }
+    }
+
     /// Gives sessions more time after a pause in which this server did not run. Before any expires,
     /// clients are heard, learners report, and disconnected clients can come back.
     pub fn stood_still(&mut self, now: Now) {

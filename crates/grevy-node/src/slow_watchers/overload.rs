@@ -12,12 +12,14 @@ use grevy_proto::SessionId;
 const EVENTS_IN_BEAT: usize = 1 << 16;
 /// The server has caught up after so many beats with fewer events. One beat may come between two batches.
 const CALM_BEATS: u8 = 2;
+/// Writers are forgotten after so many calm beats. Until then, all wait again as soon as one of them causes too much.
+const MEMORY: u8 = 30;
 /// A writer goes on if another one has caused this many times as many events.
 const MINOR: u64 = 16;
 /// Most writers that are counted. Counting begins anew after that.
 const MOST_WRITERS: usize = 16 * MOST_HELD;
 
-/// The events of other servers' clients since this server had caught up.
+/// The events of other servers' clients in the last moments.
 #[derive(Debug, Default)]
 pub(super) struct Overload {
     writers: BTreeMap<SessionId, Writer>,
@@ -29,6 +31,7 @@ pub(super) struct Overload {
 
 #[derive(Debug, Default)]
 struct Writer {
+    /// Its events. They are halved whenever the server has caught up.
     events: u64,
     /// The events are from more than one write. Holding a writer back gains nothing otherwise.
     is_repeated: bool,
@@ -74,11 +77,19 @@ impl Overload {
             return Verdict::Hold(self.hold_largest());
         }
         self.calm_beats += 1;
-        if self.calm_beats < CALM_BEATS {
-            return Verdict::Release(Vec::new());
+        let mut released = Vec::new();
+        if self.calm_beats == CALM_BEATS {
+            self.writers.retain(|session, writer| {
+                let was_held = core::mem::take(&mut writer.is_held);
+                released.extend(was_held.then_some(*session));
+                writer.events /= 2;
+                was_held
+            });
         }
-        let writers = core::mem::take(self).writers.into_iter();
-        Verdict::Release(writers.filter(|it| it.1.is_held).map(|it| it.0).collect())
+        if self.calm_beats >= MEMORY || self.writers.is_empty() {
+            *self = Self::default();
+        }
+        Verdict::Release(released)
     }
 
     fn hold_largest(&mut self) -> Vec<SessionId> {
@@ -122,7 +133,17 @@ mod tests {
         overload.beat();
         let released = [vec![], vec![SessionId(0)]].map(Verdict::Release);
         assert_eq!([overload.beat(), overload.beat()], released);
+        (CALM_BEATS..MEMORY).for_each(|_| drop(overload.beat()));
         assert!(overload.is_empty());
+    }
+
+    #[test]
+    fn all_recent_writers_wait_again_when_one_causes_too_many_events() {
+        let mut overload = after(&[100, 100]);
+        (0..=CALM_BEATS).for_each(|_| drop(overload.beat()));
+        overload.count(SessionId(0), EVENTS_IN_BEAT);
+        let both = vec![SessionId(0), SessionId(1)];
+        assert_eq!(overload.beat(), Verdict::Hold(both));
     }
 
     #[test]

@@ -1,6 +1,8 @@
 //! Sessions at a learner that is late with its reports.
 
 use crate::turns::{OBSERVER, open, started};
+use grevy_proto::SessionId;
+use grevy_proto::quorum::Packet;
 use std::time::Duration;
 
 /// The session's timeout is ten seconds.
@@ -22,4 +24,26 @@ fn a_session_that_was_never_reported_waits_for_its_learner_for_twice_its_timeout
         });
         assert_eq!(is_open, [true, false], "server {at}, {has_master}");
     }
+}
+
+#[test]
+fn a_silent_session_waits_for_a_follower_that_is_busy_with_events_until_its_report() {
+    let (mut cluster, [leader, follower, _]) = started(|cluster| cluster.sync_limit = 120);
+    cluster.run_for(Duration::from_secs(1));
+    let client = open(&mut cluster, follower);
+    let session = cluster.session(follower, client).unwrap();
+    cluster.run_for(Duration::from_secs(1));
+    cluster.behind.insert(follower);
+    let long_hold = Packet::Revalidated {
+        session: SessionId(7),
+        valid: true,
+    };
+    for _ in 0..40 {
+        cluster.send_to_leader(follower, &long_hold);
+        cluster.run_for(Duration::from_secs(1));
+    }
+    assert!(cluster.knows_session(leader, session));
+    cluster.behind.clear();
+    cluster.run_for(Duration::from_secs(1));
+    assert!(!cluster.knows_session(leader, session));
 }

@@ -23,6 +23,10 @@ const DIRECT_SENDS: usize = 4;
 /// Time for which the events of many watchers are collected while transactions are applied. One call of the system
 /// takes as long as thirty events.
 const COLLECTING: Duration = Duration::from_millis(10);
+/// Each this many watchers add [`COLLECTING`] once more, up to [`MOST_COLLECTING`].
+const COLLECTED_WATCHERS: u32 = 1000;
+/// Longest time for which events are collected.
+const MOST_COLLECTING: Duration = Duration::from_millis(50);
 /// Bytes of events from which on their memory counts even before the first attempt to send them.
 const COUNTED_EVENTS: usize = 1 << 10;
 
@@ -257,11 +261,13 @@ impl<'a> ClientAccess<'a> {
 
     /// Like [`ClientAccess::deliver`], when more output may follow. The events of many watchers wait a while for that.
     pub(crate) fn deliver_in_pause(&self) {
-        if self.notified.borrow().len() <= DIRECT_SENDS {
+        let watchers = self.notified.borrow().len();
+        if watchers <= DIRECT_SENDS {
             return self.deliver();
         }
         let since = self.collecting.get().unwrap_or_else(Instant::now);
-        if since.elapsed() >= COLLECTING {
+        let times = u32::try_from(watchers).unwrap_or(u32::MAX) / COLLECTED_WATCHERS;
+        if since.elapsed() >= MOST_COLLECTING.min(COLLECTING * times.max(1)) {
             return self.deliver();
         }
         self.collecting.set(Some(since));
