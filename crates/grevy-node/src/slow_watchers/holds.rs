@@ -12,7 +12,7 @@ use core::time::Duration;
 /// A writer that is held back gets one write through in this time, or in a quarter of its session's timeout.
 /// Its pings wait behind its writes, so only these replies keep it from leaving.
 const LONGEST: Duration = Duration::from_secs(1);
-/// Writes that pass in the first beat after a hold. The number doubles with each beat.
+/// Writes that pass in the first beat after a hold. The number grows by a quarter with each beat.
 const FIRST_STEP: u16 = 4;
 /// A connection is free once more writes would pass in a beat.
 const LAST_STEP: u16 = 4096;
@@ -64,8 +64,8 @@ impl Holds {
             Lease::Long => (now + Duration::from_secs(1), FIRST_STEP),
         };
         if hold.next_write.is_none() {
-            // The last step or the one before it was too large.
-            hold.step = FIRST_STEP.max(hold.step / 8);
+            // One of the last steps was too large.
+            hold.step = FIRST_STEP.max(hold.step / 2);
             hold.next_write = Some(let_one_pass(now, client, clients));
             clients.hurry(client);
         }
@@ -81,7 +81,7 @@ impl Holds {
                 clients.with(client, |connection| connection.hold_after(hold.step));
                 *hold = Hold {
                     until: now + BEAT,
-                    step: hold.step * 2,
+                    step: hold.step + hold.step / 4,
                     next_write: None,
                 };
             } else if hold.next_write.is_some_and(|due| now >= due) {

@@ -13,7 +13,7 @@ const EVENTS_IN_BEAT: usize = 1 << 16;
 /// The server has caught up after so many beats with fewer events. One beat may come between two batches.
 const CALM_BEATS: u8 = 2;
 /// Writers are forgotten after so many calm beats. Until then, all wait again as soon as one of them causes too much.
-const MEMORY: u8 = 30;
+const MEMORY: u8 = 50;
 /// A writer goes on if another one has caused this many times as many events.
 const MINOR: u64 = 16;
 /// Most writers that are counted. Counting begins anew after that.

@@ -237,7 +237,7 @@ fn a_hold_ends_step_by_step() {
     let (at, client) = scene.writer;
     let cluster = &mut scene.cluster;
     let mut steps = Vec::new();
-    for _ in 0..4 {
+    for _ in 0..7 {
         let goes_on = |cluster: &Cluster| cluster.is_receptive(at, client);
         cluster.run_within("the next step", Duration::from_millis(50), goes_on);
         let mut writes = 0;
@@ -248,5 +248,5 @@ fn a_hold_ends_step_by_step() {
         }
         steps.push(writes);
     }
-    assert_eq!(steps, [4, 8, 16, 32]);
+    assert_eq!(steps, [4, 5, 6, 7, 8, 10, 12]);
 }
