@@ -1,6 +1,7 @@
 //! A small ZooKeeper client for the load generator.
 
 mod asker;
+pub mod audience;
 mod blocking;
 mod connection;
 mod crowd;

@@ -1,7 +1,7 @@
 //! `beside` and `ens-beside`: measure gets and sets of ordinary clients beside clients that ask for much.
 
 use super::{Bench, ready};
-use crate::client::{Asker, Client, Crowd, LARGEST, Large, further, prepare};
+use crate::client::{Asker, Client, Crowd, LARGEST, Large, audience, further, prepare};
 use crate::clock::{self, SECOND};
 use crate::failure::Result;
 use crate::load::fixed::{self, Stream, histogram};
@@ -31,6 +31,8 @@ enum Neighbour {
     Asks(Large),
     /// Has many connections, which are all busy.
     Crowd(Crowd),
+    /// Has one busy writer, whose znode many connections watch.
+    Watched,
     /// Opens sessions and leaves them.
     Reconnects,
 }
@@ -41,12 +43,13 @@ impl Neighbour {
             Neighbour::None => "nobody",
             Neighbour::Asks(work) => work.name(),
             Neighbour::Crowd(crowd) => crowd.name,
+            Neighbour::Watched => audience::NAME,
             Neighbour::Reconnects => "new sessions",
         }
     }
 
-    /// Sends requests until `stop` is true.
-    fn disturb(self, server: SocketAddr, stop: &AtomicBool) -> Result<()> {
+    /// Sends requests until `stop` is true. Each of the neighbours at work has another `number`.
+    fn disturb(self, number: usize, server: SocketAddr, stop: &AtomicBool) -> Result<()> {
         match self {
             Neighbour::None => {}
             Neighbour::Asks(work) => {
@@ -56,6 +59,10 @@ impl Neighbour {
                 }
             }
             Neighbour::Crowd(crowd) => crowd.run(server, || stop.load(Ordering::Relaxed))?,
+            Neighbour::Watched => {
+                let path = format!("/watched-{number}");
+                audience::run(server, &path, || stop.load(Ordering::Relaxed))?;
+            }
             Neighbour::Reconnects => {
                 while !stop.load(Ordering::Relaxed) {
                     drop(Client::connect(server, PATIENCE)?);
@@ -127,7 +134,7 @@ fn measure_all(
         .into_iter()
         .chain(asks)
         .chain(Crowd::ALL.map(Neighbour::Crowd))
-        .chain([Neighbour::Reconnects])
+        .chain([Neighbour::Reconnects, Neighbour::Watched])
     {
         let latencies = beside(bench, places, neighbour)?;
         if !std::mem::replace(&mut is_warm, true) {
@@ -155,9 +162,9 @@ fn beside(bench: &Bench<'_>, places: &Places, neighbour: Neighbour) -> Result<[f
     let stop = AtomicBool::new(false);
     let ran = std::thread::scope(|scope| {
         let stop = &stop;
-        let neighbours = places
-            .neighbours
-            .map(|server| scope.spawn(move || neighbour.disturb(server, stop)));
+        let neighbours: [_; NEIGHBOURS] = std::array::from_fn(|number| {
+            scope.spawn(move || neighbour.disturb(number, places.neighbours[number], stop))
+        });
         let warm = clock::now() + SECOND;
         let end = warm + bench.settings.measure.as_nanos() as u64;
         let ran = fixed::run(&places.ordinary, streams, warm, |now| now > end);
