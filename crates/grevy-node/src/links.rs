@@ -123,7 +123,7 @@ impl Node {
                 if from_learner {
                     self.handle_request(now, tree, link, *request);
                 } else if self.relays_for(link) {
-                    self.relay_request(link, request);
+                    self.relay_request(now, link, request);
                 }
             }
             Packet::Revalidate { session, timeout } => {
@@ -221,6 +221,7 @@ impl Node {
         let has_session = is_new || self.clock.admit(request.session, owner);
         self.decide(now, tree, Asker::Learner { has_session }, &request);
         if is_new {
+            self.reports.entry(link).or_insert(now.time);
             self.clock.expect_reports(request.session, link);
         }
     }

@@ -146,6 +146,8 @@ pub struct Node {
     pub(crate) revalidations: Revalidations,
     /// When the leader was last told which sessions were heard.
     pub(crate) reported: Time,
+    /// The epoch in which this server last began to serve.
+    pub(crate) served_in: Option<Epoch>,
     /// No session expires before this time, because a large one has just done so.
     pub(crate) next_expiry: Time,
     /// Further sessions to report: heard since then, and not attached to a connection here.
@@ -279,6 +281,7 @@ impl Node {
             resuming: BTreeMap::new(),
             revalidations: Revalidations::default(),
             reported: now.time,
+            served_in: None,
             next_expiry: Time(0),
             also_heard: Vec::new(),
             reports: BTreeMap::new(),

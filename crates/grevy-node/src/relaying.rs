@@ -64,11 +64,13 @@ impl Revalidations {
         !matches!(self.homes.get(&session), Some(Some(_)))
     }
 
-    /// Notes a session that comes in at an observer, as if the observer's last report had named it.
-    fn expect_reports(&mut self, link: LinkId, session: SessionId, timeout: i32) {
-        if let Some(reported) = self.reports.get_mut(&link) {
-            reported.heard.insert(session, (timeout, reported.at));
-        }
+    /// Notes a session that comes in at an observer, as if a report had named it.
+    fn expect_reports(&mut self, now: Time, link: LinkId, session: SessionId, timeout: i32) {
+        let reported = self.reports.entry(link).or_insert_with(|| Reported {
+            at: now,
+            ..Reported::default()
+        });
+        reported.heard.insert(session, (timeout, now));
     }
 
     /// Notes a check for a client of this server.
@@ -95,7 +97,7 @@ impl Node {
         self.peer.serves_observer(link) && !self.is_stopping()
     }
 
-    pub(crate) fn relay_request(&mut self, link: LinkId, request: Box<Forwarded>) {
+    pub(crate) fn relay_request(&mut self, now: Now, link: LinkId, request: Box<Forwarded>) {
         let Some(leader) = self.peer.leader_link() else {
             return;
         };
@@ -115,7 +117,7 @@ impl Node {
             && let Ok(timeout) = i32::from_bytes(&request.record)
         {
             self.revalidations
-                .expect_reports(link, request.session, timeout);
+                .expect_reports(now.time, link, request.session, timeout);
         }
         self.peer.send(leader, Packet::Request(request));
     }
@@ -165,7 +167,7 @@ impl Node {
         if valid {
             self.also_heard.push((session, asked.timeout));
             self.revalidations
-                .expect_reports(observer, session, asked.timeout);
+                .expect_reports(now.time, observer, session, asked.timeout);
         }
         let packet = Packet::Revalidated { session, valid };
         self.peer.send(observer, packet);

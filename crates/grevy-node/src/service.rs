@@ -6,7 +6,7 @@ use crate::forwarding::Forwarding;
 use crate::node::{ForLearners, Node, Queued, timeouts, written};
 use crate::output::{Output, Service};
 use crate::pace::Pace;
-use crate::time::Now;
+use crate::time::{Now, Time};
 use crate::turns::Turns;
 use core::sync::atomic::Ordering;
 use grevy_proto::{ErrorCode, OpCode, Zxid};
@@ -96,7 +96,10 @@ impl Node {
             clients.with(client, |c| c.close(reason));
         }
         self.pending.clear();
-        self.reported = now.time;
+        // A new leader learns from the first report which sessions are here, and have to wait if a report is late.
+        let epoch = self.peer.epoch();
+        let is_new = self.served_in.replace(epoch) != Some(epoch);
+        self.reported = if is_new { Time(0) } else { now.time };
         self.open_service();
         // Waiting requests come after this transaction, or sequential znodes get old numbers again.
         if self.decides_writes()

@@ -267,6 +267,7 @@ impl Node {
     ) {
         let timeout = crate::node::millis(timeout);
         let learner = self.learner(link);
+        self.reports.entry(link).or_insert(now.time);
         let moved = self
             .clock
             .move_to(session, learner, link, timeout, now.time);

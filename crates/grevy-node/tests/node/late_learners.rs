@@ -1,5 +1,6 @@
 //! Sessions at a learner that is late with its reports.
 
+use crate::cluster::{Cluster, TICK};
 use crate::turns::{OBSERVER, open, started};
 use grevy_proto::SessionId;
 use grevy_proto::quorum::Packet;
@@ -13,7 +14,6 @@ fn a_session_that_was_never_reported_waits_for_its_learner_for_twice_its_timeout
             cluster.sync_limit = 60;
             cluster.limits.observer_masters = has_master;
         });
-        cluster.run_for(Duration::from_secs(1));
         let at = if is_observer { OBSERVER } else { follower };
         let client = open(&mut cluster, at);
         let session = cluster.session(at, client).unwrap();
@@ -46,4 +46,29 @@ fn a_silent_session_waits_for_a_follower_that_is_busy_with_events_until_its_repo
     cluster.behind.clear();
     cluster.run_for(Duration::from_secs(1));
     assert!(!cluster.knows_session(leader, session));
+}
+
+#[test]
+fn a_new_leader_waits_for_a_late_follower_whose_client_was_idle_since_the_election() {
+    let mut cluster = Cluster::new(5, 0, 1);
+    cluster.sync_limit = 60;
+    cluster.start_all();
+    cluster.all_serve(Duration::from_secs(30));
+    let old = cluster.leader().unwrap();
+    let at = usize::from(old == 0);
+    let client = open(&mut cluster, at);
+    let session = cluster.session(at, client).unwrap();
+    cluster.run_for(TICK);
+    cluster.kill(old);
+    let has_changed = |it: &Cluster| it.leader().is_some_and(|new| new != old) && it.serves(at);
+    cluster.run_until("a new leader", Duration::from_secs(30), has_changed);
+    cluster.run_for(2 * TICK);
+    let leader = cluster.leader().unwrap();
+    assert_ne!(leader, at);
+    cluster.behind.insert(at);
+    let is_open = [17, 5].map(|seconds| {
+        cluster.run_for(Duration::from_secs(seconds));
+        cluster.knows_session(leader, session)
+    });
+    assert_eq!(is_open, [true, false]);
 }
