@@ -99,10 +99,13 @@ fn crowded(watchers: usize, writer: usize) -> (Scene, Vec<Place>) {
     };
     let crowd = (0..500).map(&mut join).collect();
     scene.catch_up();
+    // The leader commits all writes together, when its own disk and one follower have them.
+    let leader = scene.cluster.leader().unwrap();
+    scene.cluster.stuck.extend([leader, (leader + 2) % 3]);
     (0..600).for_each(|_| scene.set(scene.writer, "/"));
     scene.cluster.finish_all();
-    // A hold lets one write pass.
-    assert!(scene.write_after(0));
+    scene.cluster.stuck.remove(&leader);
+    scene.cluster.finish_all();
     (scene, crowd)
 }
 
@@ -197,8 +200,9 @@ fn the_log_names_watcher_and_writer_once() {
 fn a_writer_waits_until_another_server_has_sent_its_very_many_events() {
     for (watchers, writer) in [(0, 1), (1, 0), (1, 2), (3, 1)] {
         let (mut scene, _) = crowded(watchers, writer);
-        let writes = [30, 50].map(|millis| scene.write_after(millis));
-        assert_eq!(writes, [false, true], "{watchers} and {writer}");
+        // A hold lets one write pass.
+        let writes = [0, 30, 50].map(|millis| scene.write_after(millis));
+        assert_eq!(writes, [true, false, true], "{watchers} and {writer}");
         let notes = scene.cluster.notes();
         assert!(notes.iter().any(|it| it.contains("spread the watchers")));
     }
@@ -207,16 +211,17 @@ fn a_writer_waits_until_another_server_has_sent_its_very_many_events() {
 #[test]
 fn a_writer_waits_a_second_at_most_for_an_overloaded_server_that_dies() {
     let (mut scene, _) = crowded(1, 2);
+    scene.cluster.stuck.clear();
     scene.cluster.kill(scene.watcher.0);
-    let writes = [900, 150, 0].map(|millis| scene.write_after(millis));
-    assert_eq!(writes, [false, true, true]);
+    let writes = [0, 900, 150, 0].map(|millis| scene.write_after(millis));
+    assert_eq!(writes, [true, false, true, true]);
 }
 
 /// The server counts these events among its writes under way instead.
 #[test]
 fn a_writer_at_the_server_of_many_quick_watchers_is_not_held_back() {
     let (mut scene, _) = crowded(1, 1);
-    assert!(scene.write_after(20));
+    assert_eq!([0, 20].map(|millis| scene.write_after(millis)), [true; 2]);
 }
 
 #[test]
