@@ -59,15 +59,21 @@ impl Scene for Caches {
 /// Changes random znodes, and ignores errors.
 async fn write(mut actor: Actor) -> Result<(), Error> {
     let think = actor.options.think;
+    // Later changes of a znode hide that a cache has missed one. In half of the runs, some znodes never change again.
+    let leaves_traces =
+        actor.options.recipe == Recipe::TreeCache && actor.options.seed.is_multiple_of(2);
     let mut made = 0;
     while actor.plays() {
         actor.idle(think / 2).await;
         made += 1;
-        let path = *actor.random.pick(PATHS);
-        let data = format!("p{}.{}.{made}", actor.host, actor.life).into_bytes();
+        let data = format!("p{}.{}.{made}", actor.host, actor.life);
+        let path = match leaves_traces && actor.random.one_in(5) {
+            true => format!("{ROOT}/{data}"),
+            false => (*actor.random.pick(PATHS)).to_owned(),
+        };
         let done = match actor.random.percent(75) {
-            true => put(&actor.client, path, &data).await,
-            false => actor.client.delete(path, None).await,
+            true => put(&actor.client, &path, data.as_bytes()).await,
+            false => actor.client.delete(&path, None).await,
         };
         match done {
             Ok(()) => actor.did("changes"),
