@@ -184,6 +184,11 @@ impl Learner {
         self.phase == Phase::Serving
     }
 
+    /// Whether it acknowledges NEWLEADER as a follower once `current` is durable as its epoch.
+    pub fn enters_as_follower(&self, current: Epoch) -> bool {
+        self.kind == LearnerKind::Follower && self.phase == Phase::Entering && current == self.epoch
+    }
+
     /// The phase, as operators know it.
     pub fn report_phase(&self) -> Reported {
         match self.phase {

@@ -414,3 +414,21 @@ fn a_java_learner_gets_a_restore_as_a_snapshot() {
         ),
     ]);
 }
+
+/// The server gets only what is committed, and votes again afterwards. So it will not have the proposal.
+#[test]
+fn acknowledgements_of_a_server_that_has_lost_its_history_count_no_longer() {
+    for is_late in [false, true] {
+        let mut server = established(&["1.1"]);
+        server.tell("propose 2.1");
+        if !is_late {
+            server.tell("1 ACK 2.1");
+        }
+        server.tell("9 HEALS 1");
+        server.tell("9 ACKEPOCH 0 1.1");
+        if is_late {
+            server.tell("1 ACK 2.1");
+        }
+        server.check(&[("log durable 2.1", &[])]);
+    }
+}

@@ -3,6 +3,7 @@
 
 use crate::cluster;
 use crate::cluster::Cluster;
+use crate::turns::open;
 use grevy_zab::Part;
 use std::time::Duration;
 
@@ -105,5 +106,30 @@ fn one_that_can_be_elected_and_not_be_joined_does_not_stop_the_others() {
         cluster.run_until("the others serve", limit, |c| c.serves(0) && c.serves(1));
         cluster.run_until("it follows them", SECONDS, |c| c.serves(2));
         cluster.check_agreement();
+    }
+}
+
+/// The follower makes way for the leader's history, in the epoch that it was in before. It has acknowledged as a voter
+/// by then, so it must not come again as a server that counts for nothing.
+#[test]
+fn a_follower_that_missed_the_first_write_joins_once_and_votes() {
+    for seed in 1..=10 {
+        let mut cluster = started(3, seed);
+        let leader = cluster.leader().unwrap();
+        let follower = (leader + 1) % 3;
+        let client = open(&mut cluster, leader);
+        cluster.finish_all();
+        cluster.kill(follower);
+        cluster.create(leader, client, "/first");
+        cluster.run_for(Duration::from_secs(1));
+        cluster.start(follower);
+        cluster.run_until("it is back", SECONDS, |c| c.serves(follower));
+        let notes = cluster.notes().join("\n");
+        assert!(!notes.contains("another role"), "seed {seed}: {notes}");
+        cluster.kill(leader);
+        cluster.run_until("another leader", SECONDS, |c| {
+            c.leader().is_some() && c.serves(follower)
+        });
+        assert!(cluster.exists(follower, "/first"));
     }
 }

@@ -26,7 +26,9 @@ impl Peer {
 
     /// Reports that the promises are durable.
     pub fn epochs_saved(&mut self, now: Time, epochs: Epochs) {
-        let is_filled = epochs.current > self.common.epochs.current;
+        // A server that has made way may enter the epoch that it was in before.
+        let enters = matches!(&self.role, Role::Learning(learner) if learner.enters_as_follower(epochs.current));
+        let is_filled = enters || epochs.current > self.common.epochs.current;
         self.common.epochs = epochs;
         self.common.kept = self.common.origin();
         self.voter_status = match self.voter_status {

@@ -250,6 +250,19 @@ impl Server {
                     least_epoch: Epoch(0),
                 })
             }
+            // A server that has lost its history comes on the connection `id`.
+            ("HEALS", [server]) => {
+                self.peer.link_accepted(self.now, from);
+                Packet::LearnerInfo(LearnerInfo {
+                    observer: true,
+                    accepted_epoch: Epoch(0),
+                    server: Some(ServerId(-1000 - server.parse::<i64>().unwrap())),
+                    config_version: 0,
+                    acknowledges: true,
+                    restores: true,
+                    least_epoch: Epoch(0),
+                })
+            }
             ("ACKEPOCH", [current, last]) => Packet::AckEpoch {
                 last_zxid: zxid(last),
                 current_epoch: Some(Epoch(current.parse().unwrap())),
