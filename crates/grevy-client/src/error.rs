@@ -33,16 +33,16 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Error {
-    /// No server could be reached, or the connection ended before the answer to a read. Nothing was
-    /// changed. Try again when the session is [connected](crate::Client::connected).
+    /// No server could be reached, or the connection or the server's leader was lost before the answer to a read.
+    /// Nothing was changed. Try again when the session is [connected](crate::Client::connected).
     ConnectionLoss {
         /// Operation that failed.
         operation: Operation,
         /// Servers that were tried, and what happened there.
         reason: Arc<str>,
     },
-    /// The connection ended before the answer to a write, which may have taken effect or not. Read
-    /// the znode before trying again.
+    /// The connection or the server's leader was lost before the answer to a write, which may have taken effect
+    /// or not. Read the znode before trying again.
     OutcomeUnknown {
         /// Operation that failed.
         operation: Operation,
@@ -176,6 +176,13 @@ impl Error {
             Failure::AuthFailed => Self::AuthFailed { operation },
             Failure::Closed => Self::Closed { operation },
             Failure::Server(code) => match ErrorCode::from_wire(code) {
+                Some(ErrorCode::ConnectionLoss) => {
+                    let reason = "the server lost its leader before the answer".into();
+                    match operation.op.is_change() {
+                        true => Self::OutcomeUnknown { operation, reason },
+                        false => Self::ConnectionLoss { operation, reason },
+                    }
+                }
                 Some(code) => Self::Server { operation, code },
                 None => Self::UnknownCode { operation, code },
             },
@@ -268,6 +275,19 @@ mod tests {
         ] {
             let error = Error::from_failure(failure, operation());
             assert_eq!(error.to_string(), expected);
+        }
+    }
+
+    /// Recipes would otherwise give up, and leave their znodes behind.
+    #[test]
+    fn connection_loss_from_a_server_counts_as_a_lost_connection() {
+        let lost = Failure::Server(ErrorCode::ConnectionLoss.wire());
+        let error = |op| Error::from_failure(lost.clone(), Operation::new(op, "/a"));
+        for op in [OpCode::Sync, OpCode::GetData] {
+            assert!(error(op).is_safe_to_retry(), "{op:?}");
+        }
+        for op in [OpCode::Create2, OpCode::Delete, OpCode::Multi] {
+            assert!(matches!(error(op), Error::OutcomeUnknown { .. }), "{op:?}");
         }
     }
 }
