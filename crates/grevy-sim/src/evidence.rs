@@ -113,12 +113,17 @@ impl Ledger {
         let known = known.map(|(zxid, entry)| (*zxid, entry.clone())).collect();
         let base = source.base.min(zxid);
         let evidence = &mut self.servers[server];
-        (evidence.known, evidence.base) = (known, base);
+        let before = std::mem::replace(&mut evidence.known, known);
+        evidence.base = base;
         if let Some(replaced) = &mut evidence.replaced {
             replaced.snapshot = Some(zxid);
         }
-        for (_, holders) in self.holders.iter_mut() {
-            holders.remove(&server);
+        for (at, holders) in self.holders.iter_mut() {
+            // A transaction of both histories is on the disk before and after.
+            let in_snapshot = evidence.known.get(at);
+            if in_snapshot.is_none() || in_snapshot != before.get(at) {
+                holders.remove(&server);
+            }
         }
     }
 
