@@ -432,3 +432,14 @@ fn acknowledgements_of_a_server_that_has_lost_its_history_count_no_longer() {
         server.check(&[("log durable 2.1", &[])]);
     }
 }
+
+#[test]
+fn an_empty_copy_of_a_connected_server_is_refused_after_a_few_returns() {
+    let mut server = established(&["1.1"]);
+    for _ in 0..3 {
+        assert!(server.tell("9 HEALS 1").contains(&"1 hang up".into()));
+        server.tell("9 lost");
+        server.tell("1 FOLLOWERINFO 2");
+    }
+    server.check(&[("9 HEALS 1", &["9 hang up"])]);
+}

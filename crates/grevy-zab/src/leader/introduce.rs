@@ -3,6 +3,7 @@
 
 use super::{Leader, Mode, Phase};
 use crate::common::Common;
+use crate::learner::who_heals;
 use crate::output::LinkId;
 use crate::past::{Holds, Past};
 use crate::time::Time;
@@ -90,6 +91,14 @@ impl Leader {
         if let Some(server) = info.server {
             if !self.take_place(common, now, link, server) {
                 return;
+            }
+            // A member that has lost its data will not get back what it has acknowledged and is not committed.
+            // Further acknowledgements may still be under way on its earlier connection.
+            if let Some(member) = who_heals(server).filter(|member| *member != common.me) {
+                if !self.take_place(common, now, link, member) {
+                    return;
+                }
+                self.acked.remove(&member);
             }
             // Members that have lost their data have numbers below 0.
             if server.0 >= 0

@@ -10,39 +10,21 @@ use super::progress::{Stage, Transfer};
 use super::{Leader, Mode, Phase, Snapshotting};
 use crate::common::Common;
 use crate::history::LogEntry;
-use crate::learner::who_heals;
 use crate::output::{LinkId, Output};
 use crate::past::with_lost;
 use crate::time::Time;
 use alloc::format;
 use alloc::vec::Vec;
+use grevy_proto::Zxid;
 use grevy_proto::quorum::Packet;
-use grevy_proto::{ServerId, Zxid};
 
 impl Leader {
-    /// Forgets what a member has acknowledged before it lost its history. Further acknowledgements may still
-    /// be under way on its earlier connection.
-    fn forget_member(&mut self, common: &mut Common, member: ServerId) {
-        self.acked.remove(&member);
-        let earlier = self.links.iter().find(|(_, it)| it.server == Some(member));
-        if let Some((&link, _)) = earlier {
-            self.hang_up(
-                common,
-                link,
-                "the server has come again to recover its data",
-            );
-        }
-    }
-
     /// Brings a learner whose log ends at `last` up to date.
     pub(super) fn synchronise(&mut self, common: &mut Common, now: Time, link: LinkId, last: Zxid) {
         // The learner may be told to take back what it acknowledged on an earlier connection, or
         // lose it in a crash meanwhile.
         if let Some(server) = self.learner(link) {
             self.acked.remove(&server);
-            if let Some(member) = who_heals(server).filter(|member| *member != common.me) {
-                self.forget_member(common, member);
-            }
         }
         let end = self.agreed_end(common);
         if self.mode == Mode::Relays && last > end {
