@@ -96,7 +96,7 @@ impl Node {
             clients.with(client, |c| c.close(reason));
         }
         self.pending.clear();
-        // A new leader learns from the first report which sessions are here, and have to wait if a report is late.
+        // The first report to a new leader names all sessions of this server. The leader keeps them if a later report is late.
         let epoch = self.peer.epoch();
         let is_new = self.served_in.replace(epoch) != Some(epoch);
         self.reported = if is_new { Time(0) } else { now.time };

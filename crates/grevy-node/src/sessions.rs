@@ -352,8 +352,8 @@ impl Node {
         }
     }
 
-    /// Notes that a learner is at work, with pings behind that work. Its report counts as only just late, so that its
-    /// sessions go on waiting for the report.
+    /// Notes that a learner is busy, and that the leader's pings wait behind its work. The learner's report counts as
+    /// only just late, so its sessions go on waiting for the report.
     pub(crate) fn learner_is_busy(&mut self, now: Now, link: LinkId) {
         let just_late = self.config.tick + Duration::from_millis(1);
         if let Some(last) = self.reports.get_mut(&link) {

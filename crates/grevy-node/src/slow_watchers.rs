@@ -2,8 +2,8 @@
 //!
 //! Events cannot wait in a socket as requests do. Without a brake, one quick writer would get every slower watcher
 //! disconnected. Therefore a writer [owes time](debts) for each event that it causes for a watcher that [lags](Clients::lags).
-//! While the debt is large, the writer's server does not read from it. Writers of other znodes notice nothing.
-//! The same happens while another server is [overloaded](overload) with the writer's events.
+//! While the debt is large, the writer's server does not read its requests. Writers of other znodes notice nothing.
+//! A writer also waits while its events [overload] another server.
 //!
 //! The watcher's server does the counting, and asks the writer's server again and again to [hold](holds) the writer back.
 //! This only delays requests that no node has yet. No guarantee depends on it.
@@ -53,7 +53,7 @@ pub(crate) struct SlowWatchers {
     holds: Holds,
     /// The next beat, while there are such writers.
     beat: Option<Time>,
-    /// When the log may tell of a writer again.
+    /// Earliest time for the next line in the log.
     next_note: Time,
 }
 

@@ -184,7 +184,7 @@ impl Learner {
         self.phase == Phase::Serving
     }
 
-    /// Whether it acknowledges NEWLEADER as a follower once `current` is durable as its epoch.
+    /// Whether this learner acknowledges NEWLEADER as a follower once `current` is durable as its epoch.
     pub fn enters_as_follower(&self, current: Epoch) -> bool {
         self.kind == LearnerKind::Follower && self.phase == Phase::Entering && current == self.epoch
     }

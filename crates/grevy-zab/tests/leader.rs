@@ -415,7 +415,7 @@ fn a_java_learner_gets_a_restore_as_a_snapshot() {
     ]);
 }
 
-/// The server gets only what is committed, and votes again afterwards. So it will not have the proposal.
+/// The server gets only committed transactions, and then votes again without the proposal.
 #[test]
 fn acknowledgements_of_a_server_that_has_lost_its_history_count_no_longer() {
     for is_late in [false, true] {

@@ -1,7 +1,7 @@
 //! The writers at other servers whose events this server cannot send in time.
 //!
-//! A server [weighs](crate::effort) its own clients' writes by their events. It cannot do so for other servers' clients,
-//! and the quorum does not wait for it. So it would fall further and further behind.
+//! A server [weighs](crate::effort) its own clients' writes by their events. Writes of other servers' clients come
+//! without that limit, and the quorum does not wait for the server. Without a brake, its backlog would grow without end.
 
 use super::{MOST_HELD, largest};
 use alloc::collections::BTreeMap;
@@ -31,7 +31,7 @@ pub(super) struct Overload {
 
 #[derive(Debug, Default)]
 struct Writer {
-    /// Its events. They are halved whenever the server has caught up.
+    /// Number of the writer's events. The number is halved whenever the server has caught up.
     events: u64,
     /// The events are from more than one write. Holding a writer back gains nothing otherwise.
     is_repeated: bool,

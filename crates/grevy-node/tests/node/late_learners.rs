@@ -39,7 +39,7 @@ fn a_silent_session_waits_for_a_follower_that_is_busy_with_events_until_its_repo
         valid: true,
     };
     for _ in 0..40 {
-        cluster.send_to_leader(follower, &long_hold);
+        cluster.forge(follower, leader, &long_hold);
         cluster.run_for(Duration::from_secs(1));
     }
     assert!(cluster.knows_session(leader, session));

@@ -23,7 +23,7 @@ const DIRECT_SENDS: usize = 4;
 /// Time for which the events of many watchers are collected while transactions are applied. One call of the system
 /// takes as long as thirty events.
 const COLLECTING: Duration = Duration::from_millis(10);
-/// Each this many watchers add [`COLLECTING`] once more, up to [`MOST_COLLECTING`].
+/// Number of watchers for which [`COLLECTING`] is enough. More watchers get a multiple, up to [`MOST_COLLECTING`].
 const COLLECTED_WATCHERS: u32 = 1000;
 /// Longest time for which events are collected.
 const MOST_COLLECTING: Duration = Duration::from_millis(50);

@@ -92,7 +92,7 @@ impl Leader {
             if !self.take_place(common, now, link, server) {
                 return;
             }
-            // A member that has lost its data will not get back what it has acknowledged and is not committed.
+            // A recovering member gets only committed transactions, so its acknowledgements of open proposals are void.
             // Further acknowledgements may still be under way on its earlier connection.
             if let Some(member) = who_heals(server).filter(|member| *member != common.me) {
                 if !self.take_place(common, now, link, member) {

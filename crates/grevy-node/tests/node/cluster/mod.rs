@@ -540,12 +540,6 @@ impl Cluster {
         run.links.values().map(|(far, _)| *far).collect()
     }
 
-    /// Sends a packet in the name of a follower without observers.
-    pub fn send_to_leader(&mut self, at: usize, packet: &Packet) {
-        let link = *self.run(at).links.keys().next().unwrap();
-        self.send(at, link, Message::Bytes(packet.to_bytes()));
-    }
-
     fn new_link(&mut self) -> LinkId {
         self.next_link += 1;
         LinkId(self.next_link)
