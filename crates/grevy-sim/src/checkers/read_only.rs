@@ -183,12 +183,14 @@ pub fn check_spell(case: &mut Case<'_>, spell: &ReadOnlyPeriod, fork: &Model) {
         true => Model::new(fork.extended_types),
         false => fork.clone(),
     };
+    let mut taken_back = Vec::new();
     for (zxid, entry) in lost(history, spell) {
         let applied = LoggedTxn::decode(entry).map(|entry| state.apply(&entry));
-        if !matches!(applied, Some(Ok(_))) {
+        let Some(Ok((_, triggers))) = applied else {
             let what = format!("{zxid:x}, which was never committed, cannot be applied");
             return case.violate("P9", what);
-        }
+        };
+        taken_back.extend(triggers.into_iter().map(|trigger| (zxid, trigger)));
         case.counts.check("P4 taken back");
     }
     if state.zxid != spell.state.zxid {
@@ -197,11 +199,15 @@ pub fn check_spell(case: &mut Case<'_>, spell: &ReadOnlyPeriod, fork: &Model) {
         return case.violate("P12", what);
     }
     p29::check_dump(case, &spell.state, &state);
+    // Clients of this server may also have missed the changes that were never committed.
+    let committed = case.triggers.len();
+    case.triggers.extend(taken_back);
     let served = history.connections.iter();
     for conversation in served.filter(|c| spell.links.contains(&c.link)) {
         case.counts.check("P4 read-only");
         check_still(case, conversation, &state);
     }
+    case.triggers.truncate(committed);
 }
 
 /// Returns the answer that a request must get from a server without a leader; `None` for reads.

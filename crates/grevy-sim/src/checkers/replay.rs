@@ -138,7 +138,9 @@ pub fn check_still(case: &mut Case<'_>, conversation: &Conversation, state: &cra
         return;
     };
     while let Some((zxid, frame)) = reader.frames.pop_front() {
-        if zxid != state.zxid {
+        // Events that the client has missed have earlier zxids, and so have the frames before them.
+        let is_reply = matches!(frame, Frame::Reply { xid, .. } if *xid != Xid::AUTH.0);
+        if zxid > state.zxid || (is_reply && zxid < state.zxid) {
             let (link, end) = (reader.link, state.zxid);
             let what = format!("link {link}: {frame:?}, but the server's history ends at {end:x}");
             return case.violate("P11", what);
