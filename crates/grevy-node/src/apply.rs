@@ -6,6 +6,7 @@ use crate::connection::{ClientId, CloseReason, View};
 use crate::events::Events;
 use crate::exclusive::Exclusive;
 use crate::node::{Node, Queued, millis, written};
+use crate::outcome::is_moved;
 use crate::output::{Broken, Output, Service};
 use crate::reply;
 use crate::time::Now;
@@ -238,14 +239,8 @@ impl Node {
         let session = header.session;
         let mut passed = Vec::new();
         let origin = committed.origin.or_else(|| {
-            let (before, waiting) = self.forwarding.take_write(session, header.cxid)?;
-            // A request refused because its session moved closes the connection, and with it all
-            // that it waits for. The request may be an earlier connection's, of the same number,
-            // that came from another server too late. Earlier requests are then still under way,
-            // and no answer to them would be right.
-            if !is_moved(txn) {
-                passed = before;
-            }
+            let (before, waiting) = self.take_answered(&header, txn, access.tree(), clients)?;
+            passed = before;
             Some((waiting.client, waiting.request.op))
         });
         committed.origin = origin;
@@ -456,14 +451,5 @@ fn len(txn: &Txn<'_>) -> usize {
         Txn::Multi(parts) => parts.len(),
         Txn::CloseSession(paths) => paths.as_ref().map_or(0, Vec::len),
         _ => 0,
-    }
-}
-
-/// Whether a request was refused because its session belongs to another server.
-fn is_moved(txn: &Txn<'_>) -> bool {
-    match txn {
-        Txn::Error(code) => *code == ErrorCode::SessionMoved.wire(),
-        Txn::Multi(parts) => parts.iter().any(is_moved),
-        _ => false,
     }
 }

@@ -1,10 +1,10 @@
 //! Requests of a learner's clients that are on their way to the leader, or wait for one. Source:
 //! `FollowerRequestProcessor`, `CommitProcessor`.
 //!
-//! A request is over when the transaction with its session and number is applied here. Requests of
-//! one session are over in the order in which they came. If the leader is lost, they wait for the
-//! next one. Once that leader is established and its history taken over, a request outside this
-//! history has not taken effect and never will. It can be sent again without taking effect twice.
+//! A request is over when its transaction is applied here. Requests of one session are over in the
+//! order in which they came. If the leader is lost, they wait for the next one. Once that leader is
+//! established and its history taken over, a request outside this history has not taken effect and
+//! never will. It can be sent again without taking effect twice.
 //!
 //! With `enableEagerACLCheck`, a request without permission is held back, and with it the session's
 //! later requests. Its permission is checked again when its turn comes: earlier requests may have
@@ -12,6 +12,7 @@
 
 use crate::connection::ClientId;
 use crate::effort;
+use crate::outcome;
 use crate::request::Request;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -19,6 +20,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use grevy_proto::multi::MultiHeader;
 use grevy_proto::quorum::{Forwarded, Packet};
+use grevy_proto::txn::Txn;
 use grevy_proto::{Encode, ErrorCode, OpCode, SessionId, Xid, Zxid};
 use grevy_zab::LinkId;
 
@@ -74,6 +76,11 @@ impl Waiting {
         self.request.op = op;
         self.request.record = record.into();
         self.kind = kind;
+    }
+
+    /// Whether the request is a write with this number that a leader may have received.
+    pub fn is_sent_as(&self, cxid: Xid) -> bool {
+        matches!(self.kind, Kind::Write) && self.sent.is_some() && self.request.xid == cxid
     }
 
     fn waits_for_nothing(&self) -> bool {
@@ -232,9 +239,14 @@ impl Forwarding {
 
     /// Takes the request that the transaction `cxid` of `session` answers, and the session's
     /// requests before it. Those are over, too: a lost leader left them unanswered.
-    pub fn take_write(&mut self, session: SessionId, cxid: Xid) -> Option<(Vec<Waiting>, Waiting)> {
+    pub fn take_write(
+        &mut self,
+        session: SessionId,
+        cxid: Xid,
+        txn: &Txn<'_>,
+    ) -> Option<(Vec<Waiting>, Waiting)> {
         let queue = self.sessions.get(&session)?;
-        let answers = |w: &Waiting| matches!(w.kind, Kind::Write) && w.request.xid == cxid;
+        let answers = |w: &Waiting| w.is_sent_as(cxid) && outcome::is_possible(txn, &w.request);
         let before = queue.iter().position(answers)?;
         let before = (0..before)
             .filter_map(|_| self.take_first(session))
@@ -324,6 +336,8 @@ mod tests {
     use super::*;
 
     const S: SessionId = SessionId(1);
+    /// A transaction that fits each request.
+    const ANY: &Txn<'_> = &Txn::Error(-101);
 
     fn write(cxid: i32) -> Waiting {
         let request = Request {
@@ -351,13 +365,13 @@ mod tests {
             ..sync()
         });
         forwarding.push(write(2));
-        assert!(forwarding.take_write(S, Xid(3)).is_none());
+        assert!(forwarding.take_write(S, Xid(3), ANY).is_none());
         let expected = SyncOf::Client(S, ClientId(1));
         assert_eq!(forwarding.sync_answered(), Some(expected));
         assert!(forwarding.take_sync(S, ClientId(1)).is_none());
-        assert!(forwarding.take_write(S, Xid(1)).is_some());
+        assert!(forwarding.take_write(S, Xid(1), ANY).is_some());
         assert_eq!(forwarding.take_sync(S, ClientId(1)), Some("/".into()));
-        assert!(forwarding.take_write(S, Xid(2)).is_some());
+        assert!(forwarding.take_write(S, Xid(2), ANY).is_some());
         assert_eq!(forwarding.len(), 0);
     }
 
@@ -365,7 +379,7 @@ mod tests {
     fn answering_a_request_completes_earlier_ones() {
         let mut forwarding = Forwarding::default();
         (1..=3).for_each(|cxid| forwarding.push(write(cxid)));
-        let (before, _) = forwarding.take_write(S, Xid(2)).unwrap();
+        let (before, _) = forwarding.take_write(S, Xid(2), ANY).unwrap();
         assert_eq!((before.len(), forwarding.len()), (1, 1));
     }
 
@@ -399,7 +413,7 @@ mod tests {
         assert!(forwarding.holds(S));
         forwarding.push(held(4));
         assert!(forwarding.release(S, Zxid(0), may).is_empty());
-        forwarding.take_write(S, Xid(1)).unwrap();
+        forwarding.take_write(S, Xid(1), ANY).unwrap();
         assert_eq!(sent(&forwarding.release(S, Zxid(0), may)), [2, 4]);
         assert!(!forwarding.holds(S));
         assert!(forwarding.release(S, Zxid(0), may).is_empty());

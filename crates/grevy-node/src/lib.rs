@@ -32,6 +32,7 @@ mod links;
 mod local_sessions;
 pub mod missed;
 pub mod noted;
+mod outcome;
 mod output;
 mod pace;
 mod reaper;

@@ -4,9 +4,11 @@ use crate::clients::Clients;
 use crate::connection::{ClientId, CloseReason};
 use crate::forwarding::{Kind, Waiting};
 use crate::node::{Node, Queued};
-use crate::request::{Asker, Request};
+use crate::outcome;
+use crate::request::Asker;
 use crate::time::Now;
-use grevy_proto::SessionId;
+use grevy_proto::txn::TxnEntry;
+use grevy_proto::{Decode, SessionId};
 use grevy_tree::Tree;
 
 impl Node {
@@ -71,12 +73,15 @@ impl Node {
     }
 
     fn is_under_way(&self, waiting: &Waiting) -> bool {
-        let Request { session, xid, .. } = waiting.request;
-        matches!(waiting.kind, Kind::Write)
-            && waiting.sent.is_some()
-            && self.queue.iter().any(|queued| {
-                matches!(queued, Queued::Txn { header, .. }
-                    if header.session == session && header.cxid == xid)
-            })
+        let request = &waiting.request;
+        self.queue.iter().any(|queued| match queued {
+            Queued::Txn { header, entry, .. } => {
+                header.session == request.session
+                    && waiting.is_sent_as(header.cxid)
+                    && TxnEntry::from_bytes(entry)
+                        .is_ok_and(|entry| outcome::is_possible(&entry.txn, request))
+            }
+            _ => false,
+        })
     }
 }

@@ -55,6 +55,64 @@ fn the_next_leader_ignores_requests_of_an_old_connection() {
     }
 }
 
+/// Lets a client move during changes of the leader, and restart its request numbers as kazoo does. The
+/// client leaves creates of `first` and `/late` behind, and then creates `moved` with the number of `first`.
+/// Returns the cluster, and the server and connection that the client has left.
+fn move_and_count_anew(seed: u64, first: &str, moved: &str) -> (Cluster, usize, ClientId) {
+    let mut cluster = Cluster::new(5, 0, seed);
+    cluster.start_all();
+    cluster.all_serve(SECONDS);
+    let leader = cluster.leader().unwrap();
+    let (old, new) = ((leader + 1) % 5, (leader + 2) % 5);
+    let left = cluster.connect(old);
+    let session = opened(&mut cluster, old, left);
+    let xid = cluster.create(old, left, "/before");
+    assert_eq!(answer(&mut cluster, old, left, xid), ErrorCode::Ok);
+    cluster.run_for(Duration::from_secs(1));
+    cluster.restart_xids();
+    cluster.create(old, left, first);
+    cluster.create(old, left, "/late");
+    cluster.isolate(old, true);
+    cluster.kill(leader);
+    cluster.run_until("another leads", SECONDS, |c| c.leader().is_some());
+    cluster.run_until("a follower serves", SECONDS, |c| c.serves(new));
+    let client = cluster.resume(new, session);
+    opened(&mut cluster, new, client);
+    cluster.restart_xids();
+    let xid = cluster.create(new, client, moved);
+    answer(&mut cluster, new, client, xid);
+    // The third leader does not know where the session is at home.
+    cluster.kill(cluster.leader().unwrap());
+    cluster.isolate(old, false);
+    cluster.start(leader);
+    cluster.run_until("the server is back", SECONDS, |c| c.serves(old));
+    cluster.run_for(Duration::from_secs(1));
+    (cluster, old, left)
+}
+
+/// A connection's writes take effect without a hole (P1).
+#[test]
+fn a_write_of_the_newer_connection_does_not_pass_for_a_waiting_one_with_its_number() {
+    for seed in 1..10 {
+        for moved in ["/moved", "/fails/below"] {
+            let (mut cluster, old, left) = move_and_count_anew(seed, "/lost", moved);
+            assert!(!cluster.exists(old, "/lost"), "{seed} {moved}");
+            assert!(!cluster.exists(old, "/late"), "{seed} {moved}");
+            assert_eq!(cluster.replies(old, left), [], "{seed} {moved}");
+            assert!(cluster.closing(old, left).is_some(), "{seed} {moved}");
+        }
+    }
+}
+
+#[test]
+fn a_refusal_in_the_next_leader_s_history_answers_a_write_that_had_to_fail() {
+    for seed in 1..10 {
+        let (mut cluster, old, left) = move_and_count_anew(seed, "/fails/below", "/fails/below");
+        let first = cluster.replies(old, left).first().map(|(_, code)| *code);
+        assert_eq!(first, Some(ErrorCode::NoNode), "{seed}");
+    }
+}
+
 /// A session that has moved is not ended by its old connection (P20).
 #[test]
 fn a_session_does_not_end_through_a_connection_that_it_has_left() {
