@@ -327,7 +327,9 @@ impl Recovery<'_> {
     fn is_doubtful(&self, survey: &Survey, name: Zxid, holds: Zxid, replayed: &Replayed) -> bool {
         /// More transactions than servers write without changing any znode.
         const FAR: i64 = 1 << 24;
-        let epoch = survey.current.map_or(Epoch(0), |stored| stored.epoch);
+        // A leader's snapshot is in place before its epoch is entered.
+        let stored = survey.accepted.iter().chain(&survey.current);
+        let epoch = stored.map(|it| it.epoch).max().unwrap_or(Epoch(0));
         let is_of_epoch = name.epoch() > Epoch(0) && name.epoch() <= epoch;
         let is_logged = replayed.txns > 0 || replayed.seen == Some(name);
         !is_logged && !is_of_epoch && name.0.saturating_sub(holds.0) > FAR

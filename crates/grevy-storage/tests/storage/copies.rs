@@ -495,6 +495,18 @@ fn a_snapshot_taken_while_a_java_server_wrote_starts_alone() {
     }
 }
 
+/// A crash came before the leader's epoch was entered. The last transactions had changed no znode.
+#[test]
+fn a_leader_s_snapshot_without_trailers_keeps_the_zxid_in_its_name() {
+    let disk = MemDisk::new();
+    let snapshot = tree_snapshot(z(18, 3), z(17, 3), Trailers::None, Compression::None);
+    disk.put(path("snapshot.1200000003"), &snapshot);
+    disk.put(path("acceptedEpoch"), b"19");
+    disk.put(path("currentEpoch"), b"16");
+    let (recovered, _) = look_at_tree(&disk, member()).unwrap();
+    assert_eq!(recovered.start.zxid(), z(18, 3));
+}
+
 #[test]
 fn files_count_by_what_they_contain() {
     let plain = Compression::None;
