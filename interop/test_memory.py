@@ -12,6 +12,7 @@ from test_packages import built
 from test_robustness import Crowd, raise_file_limit
 
 MIB = 1 << 20
+SET_WATCHES = 101
 ADD_WATCH = 106
 PERSISTENT_RECURSIVE = 1
 GET_VALUE = frame(int32(1) + int32(Op.GET_DATA) + records.path_and_watch("/value"))
@@ -115,6 +116,27 @@ def test_clients_that_do_not_read_their_events_hold_little_memory(server, values
     assert memory(server, "VmHWM") < (values + 256) * MIB
     crowd.close()
     await_free_memory(server, tree=values * MIB)
+
+
+@each_allocator
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize(("length", "requests"), [(30, 60), (1000, 200)], ids=["short paths", "long paths"])
+def test_the_memory_of_watches_returns_when_their_client_leaves(server, length, requests):
+    count = 900_000 // (4 + length)
+    with Wire(server.port) as other:
+        other.connect()
+        with Wire(server.port, timeout=60) as hoarder:
+            hoarder.connect()
+            for request in range(requests):
+                paths = (f"/{request}-{number}".ljust(length, "x") for number in range(count))
+                absent = int32(count) + b"".join(map(records.path_only, paths))
+                hoarder.send(SET_WATCHES, bytes(8) + int32(0) + absent + int32(0))
+                assert hoarder.receive().err == 0
+                # Puts memory that stays in use between the watches.
+                other.ok(Op.CREATE, records.create(f"/stays{request}"))
+                other.ok(Op.GET_DATA, records.path_and_watch(f"/stays{request}", True))
+            assert memory(server, "VmRSS") > 128 * MIB
+        await_free_memory(server)
 
 
 @each_allocator

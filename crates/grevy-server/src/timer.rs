@@ -2,7 +2,9 @@
 
 use crate::clients::client::Client;
 use crate::clients::shared::Shared;
+use crate::clients::watch_limit::WatchLimit;
 use crate::driver::Driver;
+use crate::metrics::process;
 use grevy_node::{Now, Time};
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,10 +59,11 @@ fn set_alarm(driver: &Driver) {
     });
 }
 
-/// Ends connections that start no session in time, and those that linger. Sums up log lines about
-/// refused and closed connections.
+/// Ends connections that start no session in time, those that linger, and those that take too much memory.
+/// Sums up log lines about refused and closed connections.
 pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
     driver.pulse.beat(shared.clock.time());
+    let mut watch_limit = WatchLimit::new(process::memory_limit());
     loop {
         match shared.backlog.needs_care() {
             true => tokio::time::sleep(BEAT / 10).await,
@@ -78,6 +81,7 @@ pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
         shared.load.tick();
         shared.refusals.sum_up(now);
         shared.farewells.sum_up(now);
+        watch_limit.enforce(&shared);
         if shared.backlog.is_short() {
             for client in shared.clients.all() {
                 if !client.is_paused() {

@@ -84,6 +84,12 @@ impl Index {
         self.table_mut(hash).remove(hash, id);
     }
 
+    /// Removes an id, and frees most of its table if that has become nearly empty.
+    pub(crate) fn remove_and_shrink(&mut self, hash: u32, id: u32) {
+        self.remove(hash, id);
+        self.table_mut(hash).shrink();
+    }
+
     /// Makes room for this many ids in total. Each group of tables gets a different surplus.
     pub(crate) fn reserve(&mut self, ids: usize) {
         let share = ids / TABLES;
@@ -131,6 +137,16 @@ mod tests {
         largest_growth(&mut index, 0..200_000);
         assert!(largest_growth(&mut index, 200_000..600_000) < 3);
         assert!((0..600_000).all(|id| index.find(hash(id), |other| other == id).is_some()));
+    }
+
+    #[test]
+    fn an_index_that_shrinks_keeps_its_other_ids() {
+        let mut index = Index::default();
+        (0..600_000).for_each(|id| index.insert(hash(id), id));
+        let before = index.memory();
+        (1000..600_000).for_each(|id| index.remove_and_shrink(hash(id), id));
+        assert!(index.memory() < before / 10);
+        assert!((0..1000).all(|id| index.find(hash(id), |other| other == id).is_some()));
     }
 
     #[test]

@@ -7,9 +7,12 @@
 mod catch_up;
 mod forecast;
 mod leaving;
+mod memory;
+mod pages;
 mod path;
 mod path_set;
 mod report;
+mod watches;
 
 pub use catch_up::CatchUp;
 pub use grevy_proto::watch::WatcherType;
@@ -23,7 +26,9 @@ use grevy_proto::event::EventType;
 use grevy_proto::path::split_last;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
-use path::{PathId, Paths};
+use memory::Share;
+use pages::PathId;
+use path::Paths;
 use path_set::PathSet;
 
 /// The id of a connection that watches. Once the connection has no watches left, the id may be
@@ -98,6 +103,7 @@ struct Watched {
     paths: PathSet,
     /// Bytes of the long ones.
     long: usize,
+    share: Share,
 }
 
 /// All watches of a server's connections.
@@ -113,6 +119,10 @@ pub struct WatchTable {
     lasting: usize,
     /// The number of persistent watches on each path that has any.
     persistent: HashMap<PathId, usize, FixedState>,
+    /// The number of watchers of all paths together.
+    entries: usize,
+    /// Bytes of the shares of all watchers that are [leaving](Leaving).
+    leaving: usize,
 }
 
 impl WatchTable {
@@ -127,6 +137,8 @@ impl WatchTable {
             in_child_table: 0,
             lasting: 0,
             persistent: HashMap::with_hasher(hasher),
+            entries: 0,
+            leaving: 0,
         }
     }
 
@@ -150,9 +162,12 @@ impl WatchTable {
             let watched = self.watchers.entry(watcher).or_insert(Watched {
                 paths: PathSet::One(id),
                 long: 0,
+                share: Share::default(),
             });
             watched.paths.insert(id);
-            watched.long += long(path);
+            watched.long += long(path.len());
+            watched.share.paths += 1;
+            watched.share.text += path.len();
         }
         self.account(id, old, new);
         true
@@ -242,7 +257,7 @@ impl WatchTable {
     /// watches that fire once.
     fn fire(&mut self, id: PathId, wanted: Modes, hear: &mut dyn FnMut(WatcherId)) {
         let spent = wanted & (DATA | CHILD);
-        let long = long(self.paths.path(id));
+        let len = self.paths.path(id).len();
         let mut changed = false;
         let watches = self.paths.watches_mut(id);
         for watch in watches.as_mut_slice() {
@@ -258,7 +273,8 @@ impl WatchTable {
                 self.in_data_table -= lost(old, new, IN_DATA_TABLE);
                 self.in_child_table -= lost(old, new, IN_CHILD_TABLE);
                 if new == 0 {
-                    forget(&mut self.watchers, watch.watcher, id, long);
+                    self.entries -= 1;
+                    forget(&mut self.watchers, watch.watcher, id, len);
                 }
             }
         }
@@ -280,6 +296,7 @@ impl WatchTable {
 
     /// Updates the counts when an entry's bits change.
     fn account(&mut self, id: PathId, old: Modes, new: Modes) {
+        self.entries = self.entries + lost(new, old, ALL) - lost(old, new, ALL);
         self.in_data_table += lost(new, old, IN_DATA_TABLE);
         self.in_data_table -= lost(old, new, IN_DATA_TABLE);
         self.in_child_table += lost(new, old, IN_CHILD_TABLE);
@@ -293,24 +310,27 @@ impl WatchTable {
     }
 
     fn forget(&mut self, watcher: WatcherId, id: PathId) {
-        let long = long(self.paths.path(id));
-        forget(&mut self.watchers, watcher, id, long);
+        let len = self.paths.path(id).len();
+        forget(&mut self.watchers, watcher, id, len);
     }
 }
 
-/// Removes a path of a watcher, which has `long` bytes if it is long.
-fn forget(watchers: &mut Watchers, watcher: WatcherId, id: PathId, long: usize) {
-    if let Entry::Occupied(mut watched) = watchers.entry(watcher) {
-        watched.get_mut().long -= long;
-        if !watched.get_mut().paths.remove(id) {
-            watched.remove();
+/// Removes a path of `len` bytes from those of a watcher.
+fn forget(watchers: &mut Watchers, watcher: WatcherId, id: PathId, len: usize) {
+    if let Entry::Occupied(mut entry) = watchers.entry(watcher) {
+        let watched = entry.get_mut();
+        watched.long -= long(len);
+        watched.share.paths -= 1;
+        watched.share.text -= len;
+        if !watched.paths.remove(id) {
+            entry.remove();
         }
     }
 }
 
-/// Returns the bytes of a path if it is long, otherwise 0.
-fn long(path: &str) -> usize {
-    Some(path.len()).filter(|len| *len > LONG_PATH).unwrap_or(0)
+/// Returns the length of a path if it is long, otherwise 0.
+fn long(len: usize) -> usize {
+    if len > LONG_PATH { len } else { 0 }
 }
 
 /// Returns 1 if `old` had any bit of `table` and `new` has none, otherwise 0.

@@ -14,7 +14,7 @@ use grevy_proto::request::RequestHeader;
 use grevy_proto::{Decode, ErrorCode, OpCode, Reader, SessionId, Xid, Zxid};
 use grevy_tree::watch::{LONG_PATH, WatcherId};
 
-/// Most bytes of long paths that one client may watch. No other paths are limited.
+/// Most bytes of long paths that one client may watch.
 const MAX_LONG_PATHS: usize = 16 << 20;
 
 impl Connection {

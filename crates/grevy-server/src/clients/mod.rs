@@ -21,6 +21,7 @@ pub mod shared;
 mod trickle;
 mod unsent;
 mod uploads;
+pub mod watch_limit;
 pub mod word;
 pub mod workers;
 

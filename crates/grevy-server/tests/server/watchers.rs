@@ -6,6 +6,7 @@ use crate::test_server::TestServer;
 use grevy_proto::multi::{MultiOp, encode_multi};
 use grevy_proto::request::SetData;
 use grevy_proto::{OpCode, Xid};
+use grevy_server::clients::watch_limit::WatchLimit;
 use std::io::Write as _;
 use std::thread;
 use std::time::Duration;
@@ -90,4 +91,21 @@ fn each_part_of_a_multi_counts_with_its_watchers() {
     let multi = request_frame(Xid(1), OpCode::Multi, |out| encode_multi(&sets, out));
     let accepted = accepted("watched-multis", &multi);
     assert!((100..150).contains(&accepted), "{accepted}");
+}
+
+#[test]
+fn the_client_with_the_most_watches_is_disconnected_when_all_take_too_much_memory() {
+    let server = TestServer::new("watch-limit", "");
+    let [mut modest, mut hoarder] = [(); 2].map(|()| Client::connect(server.address));
+    modest.watch_on("/");
+    for number in 0..100 {
+        hoarder.watch_on(&format!("/{number:01000}"));
+    }
+    let serving = &server.parts.serving;
+    WatchLimit::new(1 << 20).enforce(serving);
+    hoarder.ping();
+    WatchLimit::new(100 << 10).enforce(serving);
+    hoarder.wait_for_end();
+    Client::connect(server.address).create("/new", b"", 0);
+    assert_eq!(modest.event(), "/");
 }

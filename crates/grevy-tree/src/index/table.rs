@@ -132,6 +132,14 @@ impl Table {
         }
     }
 
+    /// Frees most of the table if less than a sixteenth is used, unless it is small.
+    pub(super) fn shrink(&mut self) {
+        let len = self.len as usize;
+        if self.entries.len() > 16 * len.max(16) {
+            self.resize(2 * len + self.step as usize);
+        }
+    }
+
     /// Whether one more id besides `ids` would fill more than three quarters of the table. Runs
     /// stay short below that.
     fn is_full(&self, ids: usize) -> bool {

@@ -1,8 +1,8 @@
 //! Removes the watches of closed connections. A client may leave a million of them, so each call takes
 //! only a few, and others can use the table in between.
 
-use super::path::PathId;
-use super::{WatchTable, WatcherId};
+use super::pages::PathId;
+use super::{WatchTable, Watched, WatcherId};
 use alloc::boxed::Box;
 
 /// Watches to remove in one call.
@@ -12,13 +12,17 @@ const AT_ONCE: usize = 256;
 pub struct Leaving {
     watcher: WatcherId,
     /// Some of these paths may have other watchers by now, or be other paths.
-    ids: Box<dyn ExactSizeIterator<Item = PathId> + Send>,
+    ids: Box<dyn Iterator<Item = PathId> + Send>,
+    /// The number of these paths.
+    left: usize,
+    /// Bytes of the watcher's share.
+    bytes: usize,
 }
 
 impl Leaving {
     /// Whether removing all of them takes long.
     pub fn takes_long(&self) -> bool {
-        self.ids.len() > 16 * AT_ONCE
+        self.left > 16 * AT_ONCE
     }
 }
 
@@ -26,23 +30,33 @@ impl WatchTable {
     /// Begins to remove all watches of a closed connection. `None`: there are none. Call
     /// [`WatchTable::forget_some`] until all are gone. Until then, no other connection may have the id.
     pub fn leave(&mut self, watcher: WatcherId) -> Option<Leaving> {
-        let ids = self.watchers.remove(&watcher)?.paths.into_iter();
-        Some(Leaving { watcher, ids })
+        let Watched { paths, share, .. } = self.watchers.remove(&watcher)?;
+        self.leaving += share.bytes();
+        Some(Leaving {
+            watcher,
+            ids: paths.into_iter(),
+            left: share.paths,
+            bytes: share.bytes(),
+        })
     }
 
     /// Removes some watches of a closed connection. Returns whether there are more.
     pub fn forget_some(&mut self, leaving: &mut Leaving) -> bool {
         for id in leaving.ids.by_ref().take(AT_ONCE) {
-            let watches = self.paths.watches_mut(id);
-            let old = watches.get(leaving.watcher);
+            leaving.left -= 1;
             // A watch may have fired meanwhile, and its path be gone.
+            let watches = self.paths.watches_if_any(id);
+            let old = watches.map_or(0, |watches| watches.get(leaving.watcher));
             if old != 0 {
-                watches.set(leaving.watcher, 0);
+                self.paths.watches_mut(id).set(leaving.watcher, 0);
                 self.account(id, old, 0);
                 self.paths.free_if_unwatched(id);
             }
         }
-        leaving.ids.len() > 0
+        if leaving.left == 0 {
+            self.leaving -= core::mem::take(&mut leaving.bytes);
+        }
+        leaving.left > 0
     }
 
     /// Removes all watches of a closed connection at once.

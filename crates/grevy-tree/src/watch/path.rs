@@ -1,45 +1,15 @@
-//! Watched paths, each stored once with its watches.
+//! Finds watched paths, each stored once with its watches.
 
-use super::{Modes, WatcherId};
+use super::memory::PATH;
+use super::pages::{Pages, PathId};
+use super::watches::Watches;
 use crate::index::{Index, shorten};
-use alloc::boxed::Box;
-use alloc::vec::Vec;
 use core::hash::{BuildHasher, Hasher};
-use core::slice;
 use foldhash::fast::FixedState;
-
-/// The number of a watched path.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct PathId(u32);
-
-/// One watcher's watches on one path.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Watch {
-    pub(super) watcher: WatcherId,
-    pub(super) modes: Modes,
-}
-
-/// The watches on a path, in ascending order of watchers. A single watcher, the usual case, needs
-/// no allocation.
-#[derive(Debug)]
-pub(super) enum Watches {
-    One(Watch),
-    Many(Vec<Watch>),
-}
-
-struct Watched {
-    path: Box<str>,
-    watches: Watches,
-    recursive: u32,
-    /// The hash under which the index has the path.
-    hash: u32,
-}
 
 /// Watched paths by number, and numbers by path.
 pub(super) struct Paths {
-    watched: Vec<Watched>,
-    /// Unused numbers.
-    free: Vec<PathId>,
+    pages: Pages,
     index: Index,
     /// The numbers of recursively watched paths, by their [`hashes`], and how many there are.
     recursive: Index,
@@ -50,8 +20,7 @@ pub(super) struct Paths {
 impl Paths {
     pub(super) fn new(hasher: FixedState) -> Self {
         Self {
-            watched: Vec::new(),
-            free: Vec::new(),
+            pages: Pages::default(),
             index: Index::default(),
             recursive: Index::default(),
             recursive_count: 0,
@@ -78,27 +47,27 @@ impl Paths {
         if let Some(id) = self.find_hashed(hash, path) {
             return id;
         }
-        let id = self.free.pop().unwrap_or_else(|| {
-            let id = PathId(self.watched.len() as u32);
-            self.watched.push(Watched::default());
-            id
-        });
-        let new = &mut self.watched[id.0 as usize];
-        (new.path, new.hash) = (path.into(), hash);
+        let id = self.pages.insert(path, hash);
         self.index.insert(hash, id.0);
         id
     }
 
     pub(super) fn path(&self, id: PathId) -> &str {
-        &self.watched[id.0 as usize].path
+        self.pages.path(id)
     }
 
     pub(super) fn watches(&self, id: PathId) -> &Watches {
-        &self.watched[id.0 as usize].watches
+        &self.pages.entry(id).watches
+    }
+
+    /// The watches under a number that may no longer be in use.
+    pub(super) fn watches_if_any(&self, id: PathId) -> Option<&Watches> {
+        let watches = self.pages.get(id).map(|entry| &entry.watches);
+        watches.filter(|watches| !watches.as_slice().is_empty())
     }
 
     pub(super) fn watches_mut(&mut self, id: PathId) -> &mut Watches {
-        &mut self.watched[id.0 as usize].watches
+        &mut self.pages.entry_mut(id).watches
     }
 
     /// The ancestors of `path` that are watched recursively. Reads each byte of the path once,
@@ -122,24 +91,24 @@ impl Paths {
 
     /// The number of recursive watches on a path.
     pub(super) fn recursive_at(&self, id: PathId) -> usize {
-        self.watched[id.0 as usize].recursive as usize
+        self.pages.entry(id).recursive as usize
     }
 
     /// Updates the number of recursive watches on a path.
     pub(super) fn add_recursive(&mut self, id: PathId, more: usize, less: usize) {
-        let watched = &mut self.watched[id.0 as usize];
+        let watched = self.pages.entry_mut(id);
         let before = watched.recursive;
         let after = before + more as u32 - less as u32;
         watched.recursive = after;
         if (before == 0) == (after == 0) {
             return;
         }
-        let hash = whole_hash(&self.hasher, &watched.path);
+        let hash = whole_hash(&self.hasher, self.pages.path(id));
         if before == 0 {
             self.recursive.insert(hash, id.0);
             self.recursive_count += 1;
         } else {
-            self.recursive.remove(hash, id.0);
+            self.recursive.remove_and_shrink(hash, id.0);
             self.recursive_count -= 1;
         }
     }
@@ -148,9 +117,14 @@ impl Paths {
         if !self.watches(id).as_slice().is_empty() {
             return;
         }
-        let watched = core::mem::take(&mut self.watched[id.0 as usize]);
-        self.index.remove(watched.hash, id.0);
-        self.free.push(id);
+        self.index
+            .remove_and_shrink(self.pages.entry(id).hash, id.0);
+        self.pages.remove(id);
+    }
+
+    /// The bytes that the paths take up, about.
+    pub(super) fn bytes(&self) -> usize {
+        self.pages.len() * PATH + self.pages.text_len()
     }
 
     /// All watched paths, in arbitrary order.
@@ -165,10 +139,10 @@ impl Paths {
         from: usize,
         most: usize,
     ) -> Option<impl Iterator<Item = (&str, &Watches)>> {
-        let slice = self.watched.get(from..).filter(|rest| !rest.is_empty())?;
-        let slice = slice.iter().take(most);
-        let watched = slice.filter(|watched| !watched.watches.as_slice().is_empty());
-        Some(watched.map(|watched| (&*watched.path, &watched.watches)))
+        let end = self.pages.end();
+        let ids = (from..end).take(most).map(|id| PathId(id as u32));
+        let watched = ids.filter_map(|id| self.watches_if_any(id).map(|it| (self.path(id), it)));
+        (from < end).then_some(watched)
     }
 }
 
@@ -189,74 +163,4 @@ fn hashes(hasher: &FixedState, path: &str) -> impl Iterator<Item = (usize, u32)>
 fn whole_hash(hasher: &FixedState, path: &str) -> u32 {
     let path = if path == "/" { "" } else { path };
     hashes(hasher, path).last().map_or(0, |(_, hash)| hash)
-}
-
-impl Default for Watched {
-    fn default() -> Self {
-        Self {
-            path: Box::default(),
-            watches: Watches::Many(Vec::new()),
-            recursive: 0,
-            hash: 0,
-        }
-    }
-}
-
-impl Watches {
-    pub(super) fn as_slice(&self) -> &[Watch] {
-        match self {
-            Self::One(watch) => slice::from_ref(watch),
-            Self::Many(watches) => watches,
-        }
-    }
-
-    pub(super) fn as_mut_slice(&mut self) -> &mut [Watch] {
-        match self {
-            Self::One(watch) => slice::from_mut(watch),
-            Self::Many(watches) => watches,
-        }
-    }
-
-    /// The modes of a watcher; 0 if it does not watch this path.
-    pub(super) fn get(&self, watcher: WatcherId) -> Modes {
-        let watches = self.as_slice();
-        watches
-            .binary_search_by_key(&watcher, |watch| watch.watcher)
-            .map_or(0, |at| watches[at].modes)
-    }
-
-    /// Sets the modes of a watcher; 0 removes it.
-    pub(super) fn set(&mut self, watcher: WatcherId, modes: Modes) {
-        let slice = self.as_slice();
-        let found = slice.binary_search_by_key(&watcher, |watch| watch.watcher);
-        let watch = Watch { watcher, modes };
-        match (found, modes, &mut *self) {
-            (Err(_), 0, _) => {}
-            (Ok(at), 0, Self::Many(watches)) if watches.len() > 1 => {
-                watches.remove(at);
-            }
-            (Ok(_), 0, _) => *self = Self::Many(Vec::new()),
-            (Ok(at), _, _) => {
-                if let Some(old) = self.as_mut_slice().get_mut(at) {
-                    *old = watch;
-                }
-            }
-            (Err(_), _, Self::Many(watches)) if watches.is_empty() => *self = Self::One(watch),
-            (Err(at), _, Self::Many(watches)) => watches.insert(at, watch),
-            (Err(at), _, Self::One(other)) => {
-                let mut both = Vec::from([*other]);
-                both.insert(at, watch);
-                *self = Self::Many(both);
-            }
-        }
-    }
-
-    /// Removes entries without modes.
-    pub(super) fn drop_empty(&mut self) {
-        match self {
-            Self::One(watch) if watch.modes == 0 => *self = Self::Many(Vec::new()),
-            Self::One(_) => {}
-            Self::Many(watches) => watches.retain(|watch| watch.modes != 0),
-        }
-    }
 }

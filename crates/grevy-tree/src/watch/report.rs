@@ -1,7 +1,7 @@
 //! Reports for the commands `wchs`, `wchp` and `wchc`. As in the Java server, they cover only its
 //! table of data watches, without the watches of getChildren.
 
-use super::path::{Watch, Watches};
+use super::watches::{Watch, Watches};
 use super::{IN_DATA_TABLE, WatchTable, WatcherId};
 use alloc::vec::Vec;
 

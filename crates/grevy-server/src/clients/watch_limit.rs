@@ -1,0 +1,61 @@
+//! Limits the memory of all watches together.
+//!
+//! Refusing new watches would let one client keep all others from watching. So the connections with the most
+//! watches are closed instead. Their sessions go on.
+
+use super::shared::Shared;
+use grevy_node::{ClientId, Time, Watches as _};
+use std::time::Duration;
+use tracing::warn;
+
+/// Least time between two lines in the log. A client that is cut off mostly comes back with all its watches.
+const REMINDER: Duration = Duration::from_secs(60);
+
+/// The limit, and what the log has told of it.
+#[derive(Debug)]
+pub struct WatchLimit {
+    bytes: usize,
+    /// Earliest time for the next line in the log.
+    next_line: Time,
+    /// Connections that were closed since the last line.
+    closed: usize,
+}
+
+impl WatchLimit {
+    /// Returns the limit for a server that may use so many bytes of memory; 0 if that is unknown.
+    pub fn new(memory: u64) -> Self {
+        let quarter = usize::try_from(memory / 4).ok().filter(|bytes| *bytes > 0);
+        Self {
+            bytes: quarter.unwrap_or(usize::MAX),
+            next_line: Time(0),
+            closed: 0,
+        }
+    }
+
+    /// Closes the connections with the most watches, as far as all watches exceed the limit.
+    pub fn enforce(&mut self, shared: &Shared) {
+        let excess = {
+            let _tree = shared.tree.glance();
+            shared.watches.with(|table| table.excess(self.bytes))
+        };
+        for (watcher, paths) in excess {
+            let Some(client) = shared.clients.get(ClientId(watcher.0)) else {
+                continue;
+            };
+            client.abort();
+            self.closed += 1;
+            let now = shared.clock.time();
+            if now >= self.next_line {
+                self.next_line = now + REMINDER;
+                warn!(
+                    "closing connection: watches take up more than {} MiB, a quarter of the server's memory, and this \
+                     client has the most, on {paths} paths; make it watch fewer, or give the server more memory \
+                     peer={} closed_since_last_line={}",
+                    self.bytes >> 20,
+                    client.peer(),
+                    std::mem::take(&mut self.closed),
+                );
+            }
+        }
+    }
+}
