@@ -12,7 +12,7 @@ from test_packages import built
 from test_robustness import Crowd, raise_file_limit
 
 MIB = 1 << 20
-SET_WATCHES = 101
+EPHEMERAL = 1
 ADD_WATCH = 106
 PERSISTENT_RECURSIVE = 1
 GET_VALUE = frame(int32(1) + int32(Op.GET_DATA) + records.path_and_watch("/value"))
@@ -130,12 +130,29 @@ def test_the_memory_of_watches_returns_when_their_client_leaves(server, length, 
             for request in range(requests):
                 paths = (f"/{request}-{number}".ljust(length, "x") for number in range(count))
                 absent = int32(count) + b"".join(map(records.path_only, paths))
-                hoarder.send(SET_WATCHES, bytes(8) + int32(0) + absent + int32(0))
+                hoarder.send(Op.SET_WATCHES, bytes(8) + int32(0) + absent + int32(0))
                 assert hoarder.receive().err == 0
                 # Puts memory that stays in use between the watches.
                 other.ok(Op.CREATE, records.create(f"/stays{request}"))
                 other.ok(Op.GET_DATA, records.path_and_watch(f"/stays{request}", True))
             assert memory(server, "VmRSS") > 128 * MIB
+        await_free_memory(server)
+
+
+@each_allocator
+@pytest.mark.timeout(300)
+def test_the_memory_of_ephemeral_znodes_returns_when_their_session_ends(server):
+    with Wire(server.port) as other, Wire(server.port, timeout=60) as owner:
+        other.connect()
+        owner.connect()
+        for batch in range(300):
+            for number in range(100):
+                owner.send(Op.CREATE, records.create(f"/{batch}-{number}", bytes(5000), flags=EPHEMERAL))
+            assert all(owner.receive().err == 0 for _ in range(100))
+            # Puts memory that stays in use between the znodes.
+            other.ok(Op.CREATE, records.create(f"/stays{batch}", bytes(5000)))
+        assert memory(server, "VmRSS") > 128 * MIB
+        owner.ok(Op.CLOSE_SESSION)
         await_free_memory(server)
 
 

@@ -3,6 +3,7 @@
 //! A spare that nobody needs for a second or two returns its whole pages to the system, and then becomes free. glibc
 //! would keep the pages of blocks that lie between others: 150 MB after 1,000 clients had not read their events. Its
 //! remedy, `malloc_trim`, stops allocations while it looks at every free block: 0.9 s for a million.
+//! A busy server therefore never calls that function.
 
 use super::library::{self, Heap};
 use super::spares::{SIZES, Spares, rounded};
@@ -29,10 +30,11 @@ static SPARES: Mutex<Spares<Block>> = Mutex::new(Spares::new());
 pub fn keep_spares() {
     let thread = thread::Builder::new().name("free-memory".to_owned());
     let started = thread.spawn(|| {
+        let mut return_overdue = library::overdue_returner();
         loop {
             thread::sleep(INTERVAL);
             return_unused();
-            library::return_overdue();
+            return_overdue();
         }
     });
     KEEPS_SPARES.store(started.is_ok(), Ordering::Relaxed);

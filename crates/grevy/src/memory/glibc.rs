@@ -1,7 +1,9 @@
 //! The allocator of glibc.
 
+use rustix::time::{ClockId, clock_gettime};
 use std::ffi::c_int;
 use std::num::NonZero;
+use std::time::Duration;
 
 pub use std::alloc::System as Heap;
 
@@ -26,5 +28,67 @@ pub fn return_when_free() {
     mallopt(M_TRIM_THRESHOLD, kept_mib << 20);
 }
 
-/// Does nothing: glibc returns memory at once or never.
-pub fn return_overdue() {}
+/// Returns a function for once a second, which returns the free pages between small blocks in a quiet moment.
+pub fn overdue_returner() -> impl FnMut() {
+    unsafe extern "C" {
+        safe fn malloc_trim(pad: usize) -> c_int;
+    }
+    let mut lull = Lull::default();
+    move || {
+        if lull.begins(processor_time()) {
+            // Stops allocations for about 0.1 s for each GB that it returns. Only glibc knows which pages are free.
+            malloc_trim(0);
+            lull = Lull::since(processor_time());
+        }
+    }
+}
+
+fn processor_time() -> Duration {
+    clock_gettime(ClockId::ProcessCPUTime)
+        .try_into()
+        .unwrap_or_default()
+}
+
+/// Finds the first quiet second after much work.
+#[derive(Default)]
+struct Lull {
+    /// The process's processor time a second ago.
+    before: Duration,
+    was_busy: bool,
+}
+
+impl Lull {
+    /// Least processor time in a second of much work.
+    const BUSY: Duration = Duration::from_millis(30);
+    /// Most processor time in a quiet second. That is enough for a few hundred requests.
+    const QUIET: Duration = Duration::from_millis(10);
+
+    fn since(before: Duration) -> Self {
+        Self {
+            before,
+            was_busy: false,
+        }
+    }
+
+    fn begins(&mut self, processor_time: Duration) -> bool {
+        let used =
+            processor_time.saturating_sub(std::mem::replace(&mut self.before, processor_time));
+        self.was_busy |= used >= Self::BUSY;
+        self.was_busy && used <= Self::QUIET
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lull_is_a_quiet_second_after_a_busy_one() {
+        let (mut lull, mut total) = (Lull::default(), Duration::ZERO);
+        let begins = [1, 20, 1, 500, 20, 1].map(|used| {
+            total += Duration::from_millis(used);
+            lull.begins(total)
+        });
+        assert_eq!(begins, [false, false, false, false, false, true]);
+    }
+}

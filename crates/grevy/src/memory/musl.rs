@@ -22,9 +22,12 @@ pub fn return_when_free() {
     mi_option_set(PURGE_DELAY, MOMENT);
 }
 
-/// Returns the free pages that no thread owns. By itself, mimalloc looks at the time only while it is in use.
-pub fn return_overdue() {
-    // Threads that mimalloc does not know yet cannot collect.
-    mi_thread_init();
-    mi_collect(true);
+/// Returns a function for once a second, which returns the free pages that no thread owns. By itself, mimalloc looks at
+/// the time only while it is in use.
+pub fn overdue_returner() -> impl FnMut() {
+    || {
+        // Threads that mimalloc does not know yet cannot collect.
+        mi_thread_init();
+        mi_collect(true);
+    }
 }
