@@ -53,7 +53,7 @@ use grevy_proto::{Decode, ErrorCode, Id, OpCode, Reader, SessionId, Xid, Zxid};
 use grevy_tree::Tree;
 use looking_back::LookingBack;
 use notebook::Notebook;
-use unanswered::{Submitted, Unanswered, WaitingRead};
+use unanswered::{Submitted, Unanswered};
 use writing::Writing;
 
 /// Identifies one connection of a server for as long as anything may refer to it.
@@ -472,11 +472,7 @@ impl Connection {
                     return Action::None;
                 }
                 let expected = op.map_or(0, |op| self.expected_len(op, reader, view));
-                self.unanswered.wait(WaitingRead {
-                    frame: frame.into(),
-                    received: view.now,
-                    expected,
-                });
+                self.unanswered.wait(frame, view.now, expected);
                 confirmation.map_or(Action::None, Action::Submit)
             }
         }

@@ -13,6 +13,7 @@ pub mod connection;
 pub mod dialect;
 pub mod effort;
 pub mod node;
+pub mod read_ahead;
 mod read_only;
 pub mod reads;
 pub mod session_clock;

@@ -27,6 +27,7 @@ impl Connection {
 
     /// Answers the oldest request, if it is a read.
     pub(super) fn answer_first<W: Watches>(&mut self, view: View<'_, W>) {
+        self.unanswered.read_ahead(view.tree);
         let Some(read) = self.unanswered.pop_read() else {
             return;
         };

@@ -2,11 +2,16 @@
 
 use super::dialect;
 use super::notebook::LONGEST_PATH;
+use crate::read_ahead::ReadAhead;
 use crate::time::Time;
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use grevy_proto::{OpCode, Xid};
+use grevy_tree::Tree;
+
+/// Bytes of answered frames that may be kept in any case.
+const SLACK: usize = 4096;
 
 /// A request that the node will complete.
 #[derive(Debug)]
@@ -34,14 +39,17 @@ pub(super) struct WaitingRead {
     /// The whole request.
     pub(super) frame: Box<[u8]>,
     pub(super) received: Time,
-    /// Expected length of its answer, in bytes.
-    pub(super) expected: usize,
 }
 
 #[derive(Debug)]
 enum Request {
     Submitted(Submitted),
-    Read(WaitingRead),
+    /// A [`WaitingRead`] whose frame is among the kept ones.
+    Read {
+        len: usize,
+        received: Time,
+        expected: usize,
+    },
 }
 
 /// The unanswered requests.
@@ -66,6 +74,11 @@ pub(super) struct Unanswered {
     longest: usize,
     /// Paths of the requests that the node has, one after the other: its answers do not name them.
     paths: VecDeque<u8>,
+    /// Frames of the reads, one after the other. Blocks of their own would mostly be freed by another thread, which is slow.
+    frames: Vec<u8>,
+    /// Bytes at the start of these that are answered.
+    answered: usize,
+    ahead: ReadAhead,
 }
 
 impl Unanswered {
@@ -107,7 +120,7 @@ impl Unanswered {
 
     /// Whether the oldest request is a read, which waits only for room in the output.
     pub(super) fn begins_with_read(&self) -> bool {
-        matches!(self.requests.front(), Some(Request::Read(_)))
+        matches!(self.requests.front(), Some(Request::Read { .. }))
     }
 
     /// Whether the leader is being confirmed for reads that come at `now`, behind all others.
@@ -154,11 +167,30 @@ impl Unanswered {
         path
     }
 
+    /// Adds a read whose answer will take about `expected` bytes.
     #[inline]
-    pub(super) fn wait(&mut self, read: WaitingRead) {
-        self.bytes += read.frame.len();
-        self.expected += read.expected;
-        self.requests.push_back(Request::Read(read));
+    pub(super) fn wait(&mut self, frame: &[u8], received: Time, expected: usize) {
+        self.bytes += frame.len();
+        self.expected += expected;
+        self.frames.extend_from_slice(frame);
+        self.requests.push_back(Request::Read {
+            len: frame.len(),
+            received,
+            expected,
+        });
+    }
+
+    /// Prepares for the answer to the oldest read.
+    #[inline]
+    pub(super) fn read_ahead(&mut self, tree: &Tree) {
+        let mut rest = &self.frames[self.answered..];
+        // The limit bounds the search if few requests are reads.
+        let near = self.requests.iter().take(64);
+        let frames = near.filter_map(|request| match request {
+            Request::Read { len, .. } => rest.split_off(..*len),
+            Request::Submitted(_) => None,
+        });
+        self.ahead.next(tree, frames);
     }
 
     /// Takes the oldest request, if the node has it.
@@ -187,16 +219,32 @@ impl Unanswered {
     /// Takes the oldest request, if it is a read.
     #[inline]
     pub(super) fn pop_read(&mut self) -> Option<WaitingRead> {
-        if !self.begins_with_read() {
-            return None;
-        }
-        let Some(Request::Read(read)) = self.requests.pop_front() else {
+        let Some(&Request::Read {
+            len,
+            received,
+            expected,
+        }) = self.requests.front()
+        else {
             return None;
         };
-        self.bytes -= read.frame.len();
-        self.expected -= read.expected;
+        self.requests.pop_front();
+        self.bytes -= len;
+        self.expected -= expected;
         self.note_end();
-        Some(read)
+        let frame = self.take_frame(len);
+        Some(WaitingRead { frame, received })
+    }
+
+    fn take_frame(&mut self, len: usize) -> Box<[u8]> {
+        let frame = self.frames[self.answered..][..len].into();
+        self.answered += len;
+        let left = self.frames.len() - self.answered;
+        if left == 0 || self.answered > left.max(SLACK) {
+            // An idle connection holds no memory for frames.
+            self.frames = self.frames[self.answered..].to_vec();
+            self.answered = 0;
+        }
+        frame
     }
 
     #[inline]

@@ -10,6 +10,7 @@ use grevy_node::connection::notebook::Note;
 use grevy_node::connection::{CloseReason, Connect};
 use grevy_node::dialect::SpokenDialect;
 use grevy_node::missed::Ask;
+use grevy_node::read_ahead::ReadAhead;
 use grevy_node::{Action, Connection, Request, Time, View, effort};
 use grevy_proto::{OpCode, Reader, SessionId};
 use std::sync::atomic::Ordering;
@@ -176,7 +177,13 @@ impl<'b> Frames<'_, 'b> {
         };
         // Work since the clock was read, in bytes.
         let mut unmeasured = 0;
+        let mut ahead = ReadAhead::default();
         while let Some(frame) = self.next_frame(limit) {
+            // Reads behind a write are answered later, and maybe by another processor.
+            if self.wire.conn.outstanding() == 0 {
+                let rest = &self.bytes[self.asked.handled..];
+                ahead.next(self.view.tree, whole_frames(rest, limit));
+            }
             let number = match has_session {
                 true => operation(frame),
                 false => OpCode::CreateSession.wire(),
@@ -413,6 +420,15 @@ fn first_frame(bytes: &[u8], limit: usize) -> Result<Option<&[u8]>, i32> {
         Ok(length) if length <= limit => Ok(rest.get(..length)),
         _ => Err(len),
     }
+}
+
+/// The frames at the start of `bytes` that are whole and within `limit`.
+fn whole_frames(mut bytes: &[u8], limit: usize) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let frame = first_frame(bytes, limit).ok()??;
+        bytes = &bytes[PREFIX + frame.len()..];
+        Some(frame)
+    })
 }
 
 /// The first frame, if that is a long write of which a part is missing.
