@@ -6,6 +6,7 @@
 use crate::clients::Clients;
 use crate::forwarding::{Kind, Waiting};
 use crate::node::Node;
+use crate::output::Service;
 use crate::request::Request;
 use alloc::vec::Vec;
 use grevy_proto::multi::MultiHeader;
@@ -34,10 +35,11 @@ impl Node {
             return Some((Vec::new(), waiting));
         }
         // A refusal names no znode, and the session may have moved while this server had no leader.
-        // If the waiting write would have failed in the same way, it does not matter whose refusal this is.
-        if self.starting && is_refusal(txn) && header.cxid != Xid(0) {
+        // Its owner does not matter if the waiting write would have failed in the same way.
+        let was_away = self.service != Service::Open || waiting.sent != Some(self.peer.reached());
+        if was_away && header.cxid != Xid(0) && refusal(txn).is_some() {
             let skips_writes = before.iter().any(|it| matches!(it.kind, Kind::Write));
-            if skips_writes || self.decide_again(&waiting.request, header, tree) != *txn {
+            if skips_writes || !self.fails_alike(&waiting.request, header, txn, tree) {
                 self.lose_request(clients, session, waiting.client);
                 return None;
             }
@@ -45,13 +47,18 @@ impl Node {
         Some((before, waiting))
     }
 
-    /// Returns the transaction that a leader would have made of the write, in the place of this one.
-    fn decide_again<'r>(
+    /// Whether a leader would have refused the write like this, in the place of this transaction.
+    fn fails_alike(
         &self,
-        request: &'r Request<'_>,
+        request: &Request<'_>,
         header: &TxnHeader,
+        txn: &Txn<'_>,
         tree: &Tree,
-    ) -> Txn<'r> {
+    ) -> bool {
+        // Only the leader knew which servers were in sync.
+        if request.op == OpCode::Reconfig {
+            return true;
+        }
         let context = Context {
             config: &self.config.prepare,
             session: header.session,
@@ -64,15 +71,21 @@ impl Node {
             reconfigure: None,
         };
         let decided = Pending::default().prepare(tree, &request.write(), &context);
-        decided.map_or_else(|code| Txn::Error(code.wire()), |prepared| prepared.txn)
+        let own = decided.map_or_else(|code| Txn::Error(code.wire()), |prepared| prepared.txn);
+        refusal(&own) == refusal(txn)
     }
 }
 
-fn is_refusal(txn: &Txn<'_>) -> bool {
+/// Returns the error of a refused write, and for a multi the place of the part that has failed.
+fn refusal(txn: &Txn<'_>) -> Option<(i32, Option<usize>)> {
     match txn {
-        Txn::Error(_) => true,
-        Txn::Multi(parts) => parts.iter().any(is_refusal),
-        _ => false,
+        // A Java leader may give the parts before the failed one the code 0.
+        Txn::Error(code) if *code != 0 => Some((*code, None)),
+        Txn::Multi(parts) => {
+            let mut parts = parts.iter().enumerate();
+            parts.find_map(|(at, part)| Some((refusal(part)?.0, Some(at))))
+        }
+        _ => None,
     }
 }
 
@@ -92,34 +105,46 @@ pub(crate) fn is_possible(txn: &Txn<'_>, request: &Request<'_>) -> bool {
 }
 
 fn fits(txn: &Txn<'_>, op: OpCode, mut record: Reader<'_>) -> bool {
-    use OpCode::{Create, Create2, CreateContainer, CreateTtl};
     let mut next = || record.buffer().ok().flatten().unwrap_or_default();
-    match (op, txn) {
-        (_, Txn::Error(_)) => true,
-        (Create | Create2 | CreateContainer | CreateTtl, Txn::Create(create)) => {
-            // The path of a sequential znode goes on with its number.
-            create.path.as_bytes().starts_with(next())
-                && create.data.as_deref().unwrap_or_default() == next()
+    let is_at = |path: &[u8]| txn.path().map(str::as_bytes) == Some(path);
+    match op {
+        _ if matches!(txn, Txn::Error(_)) => true,
+        OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => {
+            matches!(txn, Txn::Create(create)
+                if is_name_for(&create.path, next()) && create.data.as_deref().unwrap_or_default() == next())
         }
-        (OpCode::SetData, Txn::SetData(set)) => {
-            set.path.as_bytes() == next() && set.data.as_deref().unwrap_or_default() == next()
+        OpCode::SetData => {
+            matches!(txn, Txn::SetData(set) if is_at(next()) && set.data.as_deref().unwrap_or_default() == next())
         }
-        (OpCode::Delete, Txn::Delete(_))
-        | (OpCode::SetAcl, Txn::SetAcl(_))
-        | (OpCode::Check, Txn::Check(_)) => txn.path().map(str::as_bytes) == Some(next()),
-        // Compares only the first part, because readers of the tree wait meanwhile.
-        (OpCode::Multi, Txn::Multi(parts)) => {
-            let asked = MultiHeader::decode(&mut record).ok();
-            let asked = asked.and_then(|header| OpCode::from_wire(header.op));
-            let first = parts.first().zip(asked);
-            first.is_none_or(|(part, op)| fits(part, op, record))
-        }
-        (OpCode::CloseSession, _) => matches!(txn, Txn::CloseSession(_)),
-        (Create | Create2 | CreateContainer | CreateTtl, _)
-        | (OpCode::SetData | OpCode::Delete | OpCode::SetAcl | OpCode::Check | OpCode::Multi, _) => {
-            false
-        }
+        OpCode::Delete => matches!(txn, Txn::Delete(_)) && is_at(next()),
+        OpCode::SetAcl => matches!(txn, Txn::SetAcl(_)) && is_at(next()),
+        OpCode::Check => matches!(txn, Txn::Check(_)) && is_at(next()),
+        OpCode::Multi => matches!(txn, Txn::Multi(parts) if begins_alike(parts, record)),
+        OpCode::DialectMulti => matches!(txn, Txn::Multi(_)),
+        OpCode::DeleteContainer => matches!(txn, Txn::Delete(_)),
+        OpCode::Reconfig => matches!(txn, Txn::SetData(_)),
+        OpCode::CloseSession => matches!(txn, Txn::CloseSession(_)),
         _ => true,
+    }
+}
+
+/// Whether a znode has the path that was asked for, perhaps with a sequence number behind it.
+fn is_name_for(path: &str, asked: &[u8]) -> bool {
+    let is_number = |rest: &[u8]| rest.len() >= 10 && rest[1..].iter().all(u8::is_ascii_digit);
+    let rest = path.as_bytes().strip_prefix(asked);
+    rest.is_some_and(|rest| rest.is_empty() || is_number(rest))
+}
+
+/// Compares only the first part of a multi, because readers of the tree wait meanwhile.
+fn begins_alike(parts: &[Txn<'_>], mut record: Reader<'_>) -> bool {
+    let Ok(header) = MultiHeader::decode(&mut record) else {
+        return true;
+    };
+    match parts.first() {
+        Some(part) => {
+            !header.done && OpCode::from_wire(header.op).is_none_or(|op| fits(part, op, record))
+        }
+        None => header.done,
     }
 }
 
@@ -210,7 +235,10 @@ mod tests {
         };
         let request = asked(OpCode::Create2, &create);
         assert!(is_possible(&created("/lock-0000000007"), &request));
-        assert!(!is_possible(&created("/queue-0000000007"), &request));
+        assert!(is_possible(&created("/lock--2147483648"), &request));
+        for other in ["/queue-0000000007", "/lock-7", "/lock-/0/000000007"] {
+            assert!(!is_possible(&created(other), &request), "{other}");
+        }
     }
 
     #[test]
@@ -226,5 +254,16 @@ mod tests {
         assert!(!outcome(was_set("/b", b"1")));
         assert!(!is_possible(&was_set("/a", b"1"), &request));
         assert!(is_possible(&Txn::Multi(Vec::new()), &multi(&[])));
+        assert!(!is_possible(&Txn::Multi(Vec::new()), &request));
+        assert!(!is_possible(&Txn::Multi(vec![deleted("/a")]), &multi(&[])));
+    }
+
+    #[test]
+    fn a_failed_multi_counts_by_its_failed_part_in_both_forms() {
+        let failed = |first| Txn::Multi(vec![first, Txn::Error(-103), Txn::Error(-2)]);
+        for first in [deleted("/a"), Txn::Error(0)] {
+            assert_eq!(refusal(&failed(first)), Some((-103, Some(1))));
+        }
+        assert_eq!(refusal(&Txn::Multi(vec![deleted("/a")])), None);
     }
 }
