@@ -4,7 +4,7 @@ use grevy_node::Watches;
 use grevy_tree::watch::WatchTable;
 use parking_lot::Mutex;
 
-/// The table of watches behind a lock. It is touched only while the tree is locked.
+/// The table of watches behind a lock. It is changed only while the tree is locked.
 pub struct WatchLock(Mutex<WatchTable>);
 
 impl WatchLock {

@@ -34,10 +34,8 @@ impl WatchLimit {
 
     /// Closes the connections with the most watches, as far as all watches exceed the limit.
     pub fn enforce(&mut self, shared: &Shared) {
-        let excess = {
-            let _tree = shared.tree.glance();
-            shared.watches.with(|table| table.excess(self.bytes))
-        };
+        // Measures without the tree's lock, because this thread also accepts connections.
+        let excess = shared.watches.with(|table| table.excess(self.bytes));
         for (watcher, paths) in excess {
             let Some(client) = shared.clients.get(ClientId(watcher.0)) else {
                 continue;

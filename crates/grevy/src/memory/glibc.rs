@@ -3,7 +3,7 @@
 use rustix::time::{ClockId, clock_gettime};
 use std::ffi::c_int;
 use std::num::NonZero;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 pub use std::alloc::System as Heap;
 
@@ -30,17 +30,39 @@ pub fn return_when_free() {
 
 /// Returns a function for once a second, which returns the free pages between small blocks in a quiet moment.
 pub fn overdue_returner() -> impl FnMut() {
-    unsafe extern "C" {
-        safe fn malloc_trim(pad: usize) -> c_int;
-    }
-    let mut lull = Lull::default();
+    let (mut lull, mut earliest) = (Lull::default(), Instant::now());
     move || {
-        if lull.begins(processor_time()) {
-            // Stops allocations for about 0.1 s for each GB that it returns. Only glibc knows which pages are free.
-            malloc_trim(0);
+        if lull.begins(processor_time()) && Instant::now() >= earliest {
+            earliest = trim();
             lull = Lull::since(processor_time());
         }
     }
+}
+
+/// Returns all free pages, which only glibc knows. That stops allocations: 70 ms for 730 MiB in large pieces, and
+/// 165 ms for 490 MiB in 54,000 pieces. Returns the earliest time for the next call.
+fn trim() -> Instant {
+    /// Fewest pages that are worth the stop.
+    const WORTHWHILE: u64 = 4096;
+    /// A stop in vain is followed by a rest that is so many times as long. Each call looks at the same free blocks again.
+    const REST: u32 = 2000;
+    unsafe extern "C" {
+        safe fn malloc_trim(pad: usize) -> c_int;
+    }
+    let (before, start) = (resident_pages(), Instant::now());
+    malloc_trim(0);
+    let took = start.elapsed();
+    match before.saturating_sub(resident_pages()) >= WORTHWHILE {
+        true => start,
+        false => start + took * REST,
+    }
+}
+
+/// The pages that the process has; 0 if unknown.
+fn resident_pages() -> u64 {
+    let sizes = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
+    let resident = sizes.split(' ').nth(1);
+    resident.and_then(|pages| pages.parse().ok()).unwrap_or(0)
 }
 
 fn processor_time() -> Duration {
