@@ -174,6 +174,37 @@ def test_clients_that_do_not_read_their_answers_hold_bounded_memory(server):
         await_free_memory(server)
 
 
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("op", [Op.EXISTS, Op.SYNC, Op.PING], ids=lambda op: op.name)
+def test_long_requests_behind_a_write_without_a_quorum_hold_bounded_memory(new_ensemble, op):
+    ensemble = new_ensemble("grevy", "grevy", "grevy", config={"syncLimit": 1000}).start()
+    leader = ensemble.await_leader()
+    crowd = Crowd(ensemble.port(leader))
+    for number in range(300):
+        crowd.add(number, frame(records.connect()))
+    crowd.receive_all()
+    followers = [sid for sid in ensemble.ids if sid != leader]
+    for sid in followers:
+        ensemble.pause(sid)
+    request = frame(int32(1) + int32(op) + records.path_and_watch("/" + "x" * 4000))
+    crowd.send_in_turns(SET_ROOT + request * 2500, 100_000, patience=2)
+    assert memory(ensemble[leader], "VmHWM") < 256 * MIB
+    for sid in followers:
+        ensemble.resume(sid)
+    crowd.close()
+
+
+def test_idle_connections_keep_no_room_for_their_earlier_requests(server):
+    crowd = Crowd(server.port)
+    for number in range(1200):
+        crowd.add(number, frame(records.connect()))
+    crowd.receive_all()
+    crowd.send_all(lambda number: SET_ROOT + GET_VALUE * 999)
+    crowd.receive_all(each=1000)
+    await_free_memory(server)
+    crowd.close()
+
+
 def ask_for_large_values_at_once(server, count, requests):
     """Returns a crowd whose requests the server finds all at the same time."""
     with Wire(server.port) as wire:

@@ -223,13 +223,19 @@ class Crowd:
             if data is not None:
                 sock.sendall(data)
 
-    def send_in_turns(self, data: bytes, piece: int):
-        """Sends the data on all connections, one piece after the other wherever a socket takes it."""
+    def send_in_turns(self, data: bytes, piece: int, patience: float | None = None):
+        """Sends the data on all connections, one piece after the other wherever a socket takes it.
+
+        With `patience`, gives up when no socket has taken anything for so many seconds.
+        """
         with selectors.DefaultSelector() as selector:
             for sock in self._socks.values():
                 selector.register(sock, selectors.EVENT_WRITE, 0)
             while selector.get_map():
-                for key, _ in selector.select(60):
+                ready = selector.select(patience or 60)
+                if patience and not ready:
+                    return
+                for key, _ in ready:
                     sent = key.data + key.fileobj.send(data[key.data : key.data + piece])
                     if sent < len(data):
                         selector.modify(key.fileobj, selectors.EVENT_WRITE, sent)

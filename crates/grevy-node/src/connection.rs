@@ -289,7 +289,7 @@ impl Connection {
         self.unanswered.weight()
     }
 
-    /// Expected bytes of the answers to reads that are accepted, but wait.
+    /// Bytes of the reads that are accepted but wait, and expected bytes of their answers.
     pub fn bytes_expected(&self) -> usize {
         self.unanswered.expected()
     }
@@ -563,7 +563,7 @@ impl Connection {
 }
 
 /// Whether an operation goes through the node: writes, and operations that must wait for them.
-fn is_submitted(op: OpCode) -> bool {
+pub fn is_submitted(op: OpCode) -> bool {
     let waits = matches!(
         op,
         OpCode::DeleteContainer | OpCode::Sync | OpCode::CloseSession

@@ -36,7 +36,7 @@ const HEADER: usize = 32;
 pub fn weight(op: OpCode, record: &[u8], more: usize) -> usize {
     let bytes = record.len() + more;
     match of_record(op, record) {
-        _ if !op.is_change() => bytes,
+        _ if !op.is_change() => BYTE * record.len() + more,
         LONG.. => bytes.max(VERY_LONG),
         parts => by_time(bytes, parts),
     }

@@ -10,6 +10,8 @@ use alloc::vec::Vec;
 use grevy_proto::{OpCode, Xid};
 use grevy_tree::Tree;
 
+/// Most requests for which an idle connection keeps room.
+const IDLE_ROOM: usize = 32;
 /// Bytes of answered frames that may be kept in any case.
 const SLACK: usize = 4096;
 
@@ -68,7 +70,7 @@ pub(super) struct Unanswered {
     submitted_bytes: usize,
     /// Weight of those that the node has.
     weight: usize,
-    /// Expected bytes of the answers to the reads among them.
+    /// Bytes of the reads among them, and expected bytes of their answers.
     expected: usize,
     /// Longest frame submitted since the queue was last empty, in bytes.
     longest: usize,
@@ -171,7 +173,7 @@ impl Unanswered {
     #[inline]
     pub(super) fn wait(&mut self, frame: &[u8], received: Time, expected: usize) {
         self.bytes += frame.len();
-        self.expected += expected;
+        self.expected += frame.len() + expected;
         self.frames.extend_from_slice(frame);
         self.requests.push_back(Request::Read {
             len: frame.len(),
@@ -229,7 +231,7 @@ impl Unanswered {
         };
         self.requests.pop_front();
         self.bytes -= len;
-        self.expected -= expected;
+        self.expected -= len + expected;
         self.note_end();
         let frame = self.take_frame(len);
         Some(WaitingRead { frame, received })
@@ -251,6 +253,9 @@ impl Unanswered {
     fn note_end(&mut self) {
         if self.requests.is_empty() {
             self.longest = 0;
+            if self.requests.capacity() > IDLE_ROOM {
+                self.requests = VecDeque::new();
+            }
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::stats::Batch;
 use crate::watch_lock::WatchLock;
 use bytes::Buf as _;
 use grevy_node::connection::notebook::Note;
-use grevy_node::connection::{CloseReason, Connect};
+use grevy_node::connection::{CloseReason, Connect, is_submitted};
 use grevy_node::dialect::SpokenDialect;
 use grevy_node::missed::Ask;
 use grevy_node::read_ahead::ReadAhead;
@@ -189,7 +189,7 @@ impl<'b> Frames<'_, 'b> {
                 false => OpCode::CreateSession.wire(),
             };
             let op = OpCode::from_wire(number);
-            if let Some(next) = op.and_then(|op| self.obstacle(op, frame)) {
+            if let Some(next) = self.obstacle(op.unwrap_or(OpCode::Error), frame) {
                 self.asked.next = next;
                 break;
             }
@@ -239,13 +239,15 @@ impl<'b> Frames<'_, 'b> {
             let intake = &client.shared.clients.intake;
             intake.weigh(effort::weight(op, record, 0) + events, record.len())
         };
-        if op.is_change() {
+        // Each request that waits behind others takes up memory, even if its answer is short.
+        let waits = self.wire.conn.outstanding() > 0;
+        if is_submitted(op) {
             if !self.is_apart && client.joins_line(self.wire, weight()) {
                 return Some(Next::Ready);
             }
-        } else if op.shows_znodes()
+        } else if (waits || op.shows_znodes())
             && client.awaits_room(self.wire, || {
-                answer_len(op, frame, &self.wire.conn, self.view)
+                usize::from(waits) * frame.len() + answer_len(op, frame, &self.wire.conn, self.view)
             })
         {
             return Some(Next::Ready);
