@@ -6,6 +6,7 @@
 use super::local;
 use crate::history::{Frame, Heard, History};
 use crate::model::txn::{Change, LoggedTxn};
+use crate::net::LinkId;
 use crate::operation::Operation;
 use grevy_proto::Zxid;
 use std::collections::BTreeMap;
@@ -21,6 +22,8 @@ struct Asked<'a> {
     place: (usize, usize),
     /// When and where the request reached a server, if it did.
     heard: Option<Heard>,
+    /// The number of the first request that this run of the server heard on a later connection of the session.
+    replaced: Option<u64>,
     /// The zxid in the reply, if one came.
     reply: Option<i64>,
     is_taken: bool,
@@ -37,6 +40,8 @@ struct Likelihood {
     is_heard: bool,
     /// The request may have reached the proposing leader.
     is_delivered: bool,
+    /// No later connection of the session had been heard by the same server before the proposal.
+    is_current: bool,
     /// The request got no reply.
     is_open: bool,
     /// All earlier requests of the connection are matched or answered.
@@ -101,6 +106,7 @@ fn attribute(history: &History, entries: &mut [LoggedTxn]) {
             fits: fits(asked.operation, &entry.change),
             is_heard: asked.heard.is_some_and(|heard| heard.number <= proposed),
             is_delivered: origin.is_none() || origin == asked.heard.map(|heard| heard.incarnation),
+            is_current: asked.replaced.is_none_or(|number| number > proposed),
             is_open: asked.reply.is_none(),
             is_next: settled[asked.place.0][..asked.place.1].iter().all(|&is| is),
             goes_on: last.get(&entry.session) == Some(&(asked.place.0, proposed)),
@@ -136,6 +142,7 @@ type Requests<'a> = BTreeMap<(i64, i32), Vec<Asked<'a>>>;
 fn requests(history: &History) -> (Requests<'_>, Vec<Vec<bool>>) {
     let heard = history.heard.iter();
     let heard: BTreeMap<_, Heard> = heard.map(|h| ((h.link, h.xid), *h)).collect();
+    let replaced = replacements(history);
     let mut requests = Requests::new();
     let mut settled = Vec::new();
     for (connection, conversation) in history.connections.iter().enumerate() {
@@ -162,6 +169,7 @@ fn requests(history: &History) -> (Requests<'_>, Vec<Vec<bool>>) {
                         operation,
                         place: (connection, place),
                         heard: heard.get(&(conversation.link, sent.xid)).copied(),
+                        replaced: replaced.get(&conversation.link).copied(),
                         reply,
                         is_taken: false,
                     });
@@ -170,6 +178,20 @@ fn requests(history: &History) -> (Requests<'_>, Vec<Vec<bool>>) {
         settled.push(done);
     }
     (requests, settled)
+}
+
+/// Returns for each connection when its server first heard the session on a later one.
+fn replacements(history: &History) -> BTreeMap<LinkId, u64> {
+    let (mut current, mut replaced) = (BTreeMap::new(), BTreeMap::new());
+    for heard in history.heard.iter().filter(|heard| heard.session != 0) {
+        let newest = current
+            .entry((heard.session, heard.incarnation))
+            .or_insert(heard.link);
+        if *newest < heard.link {
+            replaced.insert(std::mem::replace(newest, heard.link), heard.number);
+        }
+    }
+    replaced
 }
 
 /// Whether a request could have become this change.
@@ -205,7 +227,6 @@ pub fn fits(operation: &Operation, change: &Change) -> bool {
 mod tests {
     use super::*;
     use crate::history::{Conversation, Handshake, Heard, Sent};
-    use crate::net::LinkId;
     use crate::operation::{CreateCall, CreateOp};
     use crate::options::Options;
     use grevy_node::Time;
