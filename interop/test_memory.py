@@ -1,11 +1,13 @@
 """How much memory clients can make a server hold, and whether the system gets it back."""
 
+import socket
 import subprocess
 
 import pytest
 
 from harness import records
 from harness.jute import int32
+from harness.ports import free_port
 from harness.waiting import wait_until
 from harness.wire import Op, Wire, frame, read_header
 from test_packages import built
@@ -203,6 +205,27 @@ def test_idle_connections_keep_no_room_for_their_earlier_requests(server):
     crowd.receive_all(each=1000)
     await_free_memory(server)
     crowd.close()
+
+
+def test_clients_of_the_admin_server_that_do_not_read_hold_bounded_memory(new_server):
+    port = free_port()
+    server = new_server(config={"admin.enableServer": "true", "admin.serverPort": str(port)})
+    if server.kind == "java":
+        pytest.skip("a JVM keeps its heap")
+    with Wire(server.start().port) as wire:
+        wire.connect()
+        for batch in range(100):
+            for number in range(100):
+                wire.send(Op.CREATE, records.create(f"/{batch}-{number}".ljust(1000, "x"), flags=EPHEMERAL))
+            assert all(wire.receive().err == 0 for _ in range(100))
+        crowd = [socket.create_connection(("127.0.0.1", port), timeout=60) for _ in range(50)]
+        for sock in crowd:
+            sock.sendall(b"GET /commands/dump HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        statuses = {sock.recv(12, socket.MSG_WAITALL) for sock in crowd}
+        assert memory(server, "VmHWM") < 256 * MIB
+        assert statuses == {b"HTTP/1.1 200", b"HTTP/1.1 503"}
+        for sock in crowd:
+            sock.close()
 
 
 def ask_for_large_values_at_once(server, count, requests):

@@ -8,8 +8,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::sync::mpsc;
 
-/// Bytes per read.
-const CHUNK: usize = 64 << 10;
+/// Bytes per read, or per piece.
+pub(super) const CHUNK: usize = 64 << 10;
 /// Chunks to read ahead of the client.
 const AHEAD: usize = 2;
 

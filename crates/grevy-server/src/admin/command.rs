@@ -38,6 +38,8 @@ enum Run {
     Serving(fn(&Parts, &Query) -> Facts),
     /// Returns facts, even if the server does not serve.
     Always(fn(&Parts, &Query) -> Facts),
+    /// Returns facts about all watches or ephemeral znodes, if the server serves.
+    Report(fn(&Parts, &Query) -> Facts),
     Snapshot,
     Restore,
     Shed,
@@ -48,6 +50,10 @@ enum Run {
 impl Command {
     const fn serving(name: &'static str, run: fn(&Parts, &Query) -> Facts) -> Self {
         Self::new(name, Run::Serving(run))
+    }
+
+    const fn report(name: &'static str, run: fn(&Parts, &Query) -> Facts) -> Self {
+        Self::new(name, Run::Report(run))
     }
 
     const fn always(name: &'static str, run: fn(&Parts, &Query) -> Facts) -> Self {
@@ -125,7 +131,7 @@ pub const COMMANDS: &[Command] = &[
         .also(&["cons"])
         .about("All connections with their sessions and counters; with `?most=100`, the busiest."),
     Command::serving("dirs", facts::dirs).about("The size of snapshots and logs, in bytes."),
-    Command::serving("dump", facts::dump).about(
+    Command::report("dump", facts::dump).about(
         "The sessions by expiry time (the server's clock in ms), and their ephemeral znodes.",
     ),
     Command::always("ensemble", ensemble::ensemble)
@@ -202,13 +208,13 @@ pub const COMMANDS: &[Command] = &[
         .about("The log behind a transaction, for backups: `?after=0x100000c35`. Only in Grevy."),
     Command::serving("voting_view", ensemble::voting_view)
         .about("The voters with their addresses; empty on a standalone server."),
-    Command::serving("watch_summary", facts::watch_summary)
+    Command::report("watch_summary", facts::watch_summary)
         .also(&["wchs"])
         .about("The number of data watches."),
-    Command::serving("watches", facts::watches)
+    Command::report("watches", facts::watches)
         .also(&["wchc"])
         .about("The paths that each session watches."),
-    Command::serving("watches_by_path", facts::watches_by_path)
+    Command::report("watches_by_path", facts::watches_by_path)
         .also(&["wchp"])
         .about("The sessions that watch each path."),
     Command::always("zabstate", ensemble::zabstate)
@@ -319,8 +325,12 @@ async fn run(admin: &Admin, command: &'static Command, request: Request, ids: Ve
     match command.run {
         Run::Serving(look_up) | Run::Always(look_up) => {
             let parts = admin.parts().clone();
-            let facts = apart(move || look_up(&parts, &query)).await;
-            reply::facts(command.name, facts)
+            apart(move || reply::facts(command.name, look_up(&parts, &query))).await
+        }
+        Run::Report(look_up) => {
+            let parts = admin.parts().clone();
+            let look_up = move || look_up(&parts, &query);
+            admin.0.reports.answer(command.name, look_up).await
         }
         Run::Snapshot => snapshot::run(admin, command.name, &query).await,
         Run::Restore => {

@@ -18,6 +18,7 @@ mod page;
 mod prometheus;
 mod rate_limit;
 mod reply;
+mod reports;
 mod restore;
 mod shed;
 mod snapshot;
@@ -65,6 +66,7 @@ struct Inner {
     restoring: Mutex<()>,
     /// Held while a part of the log is copied.
     copying: Mutex<()>,
+    reports: reports::Reports,
     /// The state of the API behind the page.
     desk: browse::Desk,
 }
@@ -82,6 +84,7 @@ impl Admin {
             restores: RateLimiter::new(interval),
             restoring: Mutex::default(),
             copying: Mutex::default(),
+            reports: reports::Reports::default(),
             desk: browse::Desk::new(workers),
             parts,
         }))

@@ -11,10 +11,15 @@ use serde_json::{Map, Value};
 pub(super) type Facts = Map<String, Value>;
 
 /// The answer of a command that was executed. The facts may have an `error`.
-pub(super) fn facts(command: &str, mut facts: Facts) -> Response {
+pub(super) fn facts(command: &str, facts: Facts) -> Response {
+    json_text(StatusCode::OK, text_of_facts(command, facts))
+}
+
+/// Returns the body of the answer of a command that was executed.
+pub(super) fn text_of_facts(command: &str, mut facts: Facts) -> String {
     facts.insert("command".to_owned(), command.into());
     facts.entry("error").or_insert(Value::Null);
-    json(StatusCode::OK, &Value::Object(facts))
+    text(&Value::Object(facts))
 }
 
 /// The answer of a command that was refused or failed.
@@ -27,11 +32,20 @@ pub(super) fn error(status: StatusCode, command: &str, error: impl Into<String>)
 
 /// Returns a JSON value as a response.
 pub(super) fn json(status: StatusCode, value: &Value) -> Response {
+    json_text(status, text(value))
+}
+
+fn text(value: &Value) -> String {
+    // `{:#}` writes each key on its own line.
+    format!("{value:#}\n")
+}
+
+/// Returns a response with a body that is JSON.
+pub(super) fn json_text(status: StatusCode, text: impl Into<Body>) -> Response {
     let headers = [
         (CONTENT_TYPE, HeaderValue::from_static("application/json")),
         (CACHE_CONTROL, HeaderValue::from_static("no-store")),
         (X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
     ];
-    // `{:#}` writes each key on its own line.
-    (status, headers, Body::from(format!("{value:#}\n"))).into_response()
+    (status, headers, text.into()).into_response()
 }

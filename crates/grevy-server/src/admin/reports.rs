@@ -1,0 +1,116 @@
+//! Limits the reports on all watches or ephemeral znodes, which may take seconds and hundreds of megabytes.
+//!
+//! One is made at a time, and only while the earlier ones that are not sent yet leave room.
+
+use super::apart_in;
+use super::body::CHUNK;
+use super::reply::{self, Facts};
+use axum::http::StatusCode;
+use axum::response::Response;
+use bytes::Bytes;
+use hyper::body::{Body, Frame, SizeHint};
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, timeout_at};
+
+/// Bytes of unsent reports from which on no further one is made.
+const ROOM: usize = 32 << 20;
+/// Longest wait for room. A waiting request keeps one of the port's few connections.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// The line for long reports.
+#[derive(Debug)]
+pub(super) struct Reports {
+    turn: Arc<Semaphore>,
+    /// One permit for each free byte.
+    room: Arc<Semaphore>,
+}
+
+/// A report that keeps its room until it is sent, or its connection has ended.
+struct Unsent {
+    rest: Bytes,
+    _room: Option<OwnedSemaphorePermit>,
+}
+
+impl Body for Unsent {
+    type Data = Bytes;
+    type Error = Infallible;
+
+    /// Hands out pieces, because the connection copies all that it gets.
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        let len = self.rest.len().min(CHUNK);
+        Poll::Ready((len > 0).then(|| Ok(Frame::data(self.rest.split_to(len)))))
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        SizeHint::with_exact(self.rest.len() as u64)
+    }
+}
+
+impl Default for Reports {
+    fn default() -> Self {
+        Self {
+            turn: Arc::new(Semaphore::new(1)),
+            room: Arc::new(Semaphore::new(ROOM)),
+        }
+    }
+}
+
+impl Reports {
+    /// Answers a command with the facts that `look_up` returns, or refuses it if no room becomes free.
+    pub(super) async fn answer(
+        &self,
+        command: &'static str,
+        look_up: impl FnOnce() -> Facts + Send + 'static,
+    ) -> Response {
+        let Some(turn) = self.take_turn().await else {
+            let why = "other clients have not read their long reports yet; try again later";
+            return reply::error(StatusCode::SERVICE_UNAVAILABLE, command, why);
+        };
+        let make = move || reply::text_of_facts(command, look_up());
+        let (_turn, text) = apart_in(turn, make).await;
+        // Only the holder of the turn takes room.
+        let bytes = text.len().min(self.room.available_permits()) as u32;
+        let _room = self.room.clone().try_acquire_many_owned(bytes).ok();
+        let rest = text.into();
+        reply::json_text(
+            StatusCode::OK,
+            axum::body::Body::new(Unsent { rest, _room }),
+        )
+    }
+
+    async fn take_turn(&self) -> Option<OwnedSemaphorePermit> {
+        let deadline = Instant::now() + PATIENCE;
+        let turn = self.turn.clone().acquire_owned().await.ok()?;
+        let room = timeout_at(deadline, self.room.acquire()).await;
+        room.is_ok().then_some(turn)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn long() -> Facts {
+        Facts::from_iter([("text".to_owned(), "x".repeat(ROOM / 2).into())])
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_report_is_made_while_unsent_ones_fill_the_room() {
+        let reports = Reports::default();
+        let first = reports.answer("dump", long).await;
+        let second = reports.answer("dump", long).await;
+        assert_eq!([first.status(), second.status()], [StatusCode::OK; 2]);
+        let third = reports.answer("dump", || panic!("there is no room")).await;
+        assert_eq!(third.status(), StatusCode::SERVICE_UNAVAILABLE);
+        drop(first);
+        assert_eq!(reports.answer("dump", long).await.status(), StatusCode::OK);
+    }
+}
