@@ -1,7 +1,7 @@
 //! Common part of queues: elements are persistent sequential znodes, which are taken in the order
 //! of their names.
 
-use crate::parents::{child, ensure};
+use crate::parents::{child, ensure_as};
 use crate::patience::{look, names_below, patient};
 use grevy_client::{Client, CreateOptions, Error, ErrorCode};
 
@@ -11,6 +11,9 @@ pub(crate) struct Line {
     pub client: Client,
     pub path: String,
     pub prefix: &'static str,
+    /// The kind of the queue's own znode. [`Line::take`] needs a persistent one: a container's numbers begin anew, so a
+    /// consumer could read one element and then delete a later one of the same name.
+    pub parent: fn() -> CreateOptions,
 }
 
 impl Line {
@@ -24,7 +27,7 @@ impl Line {
             match patient(&self.client, create).await {
                 Ok(_) => return Ok(()),
                 Err(error) if error.is(ErrorCode::NoNode) => {
-                    ensure(&self.client, &self.path).await?;
+                    ensure_as(&self.client, &self.path, &(self.parent)()).await?;
                 }
                 Err(error) => return Err(error),
             }

@@ -7,9 +7,22 @@ use grevy_client::{Client, CreateOptions, Error, ErrorCode};
 /// Creates a znode and its missing parents as containers, which the servers remove some time after
 /// their last child. On servers without containers (before 3.5.1), the znodes are persistent.
 pub(crate) async fn ensure(client: &Client, path: &str) -> Result<(), Error> {
+    ensure_as(client, path, &CreateOptions::container()).await
+}
+
+/// Like [`ensure`], with these options for the znode itself.
+pub(crate) async fn ensure_as(
+    client: &Client,
+    path: &str,
+    own: &CreateOptions,
+) -> Result<(), Error> {
     let mut missing = vec![path];
     while let Some(path) = missing.last() {
-        match create(client, path).await {
+        let options = match missing.len() {
+            1 => own.clone(),
+            _ => CreateOptions::container(),
+        };
+        match create(client, path, options).await {
             Ok(()) => drop(missing.pop()),
             Err(error) if error.is(ErrorCode::NoNode) => match parent(path) {
                 Some(parent) => missing.push(parent),
@@ -30,8 +43,7 @@ pub(crate) async fn ensure(client: &Client, path: &str) -> Result<(), Error> {
 }
 
 /// Creates one znode. A lost answer does not matter, because the znode only has to exist.
-async fn create(client: &Client, path: &str) -> Result<(), Error> {
-    let mut options = CreateOptions::container();
+async fn create(client: &Client, path: &str, mut options: CreateOptions) -> Result<(), Error> {
     loop {
         match patient(client, || client.create(path, b"", &options)).await {
             Ok(_) => return Ok(()),

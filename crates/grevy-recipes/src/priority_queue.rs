@@ -8,7 +8,7 @@
 //! **Delivery**, **session loss** and **cost** are those of a [`Queue`](crate::Queue).
 
 use crate::line::Line;
-use grevy_client::{Client, Error};
+use grevy_client::{Client, CreateOptions, Error};
 
 /// A queue from which the most urgent element is taken first. It works together with kazoo's
 /// `Queue` at the same path.
@@ -65,6 +65,7 @@ impl PriorityQueue {
             client: client.clone(),
             path: path.to_owned(),
             prefix: "entry-",
+            parent: CreateOptions::persistent,
         })
     }
 

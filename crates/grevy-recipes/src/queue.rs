@@ -18,6 +18,11 @@
 //!
 //! Work that must be handled *at least once* needs a [`WorkQueue`](crate::WorkQueue).
 //!
+//! **The queue's znode** stays when the queue is empty, so that no number is used twice. Curator and
+//! earlier versions of this crate make a container instead. If the servers remove that between a
+//! consumer's read and its deletion, one element is delivered twice and another is lost. To rule
+//! this out, create the znode as a persistent one before they do.
+//!
 //! **Session loss.** Elements stay. If the answer to a put is lost, the error says so
 //! (`OutcomeUnknown`): the element may be in the queue or not, and is not put again.
 //!
@@ -25,7 +30,7 @@
 //! should hold some thousands of elements at most. Each put wakes everybody who waits.
 
 use crate::line::Line;
-use grevy_client::{Client, Error};
+use grevy_client::{Client, CreateOptions, Error};
 
 /// A queue: first in, first out, with each element delivered at most once. It works together with
 /// ZooKeeper's `DistributedQueue` and Curator's `SimpleDistributedQueue` at the same path.
@@ -51,6 +56,7 @@ impl Queue {
             client: client.clone(),
             path: path.to_owned(),
             prefix: "qn-",
+            parent: CreateOptions::persistent,
         })
     }
 

@@ -23,7 +23,9 @@ use crate::line::Line;
 use crate::parents::{child, ensure};
 use crate::patience::{endless, look, patient};
 use crate::priority_queue::Priority;
-use grevy_client::{Client, Error, ErrorCode, OneshotWatch, OpCode, Operation, Transaction};
+use grevy_client::{
+    Client, CreateOptions, Error, ErrorCode, OneshotWatch, OpCode, Operation, Transaction,
+};
 use std::ops::Deref;
 use std::sync::Arc;
 use tokio::sync::{Mutex, oneshot};
@@ -76,6 +78,7 @@ impl WorkQueue {
                 client: client.clone(),
                 path: child(path, "entries"),
                 prefix: "entry-",
+                parent: CreateOptions::container,
             },
             taken: child(path, "taken"),
             turn: Arc::default(),

@@ -49,6 +49,15 @@ impl TestServer {
     ///
     /// If the server does not start.
     pub fn new(name: &str) -> Self {
+        Self::with_settings(name, "")
+    }
+
+    /// Starts a server with more lines in its `zoo.cfg`.
+    ///
+    /// # Panics
+    ///
+    /// If the server does not start.
+    pub fn with_settings(name: &str, lines: &str) -> Self {
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let directory = format!("grevy-{name}-{}-{number}", std::process::id());
         let directory = std::env::temp_dir().join(directory);
@@ -60,7 +69,7 @@ impl TestServer {
             "dataDir={}\nclientPort=0\nclientPortAddress=127.0.0.1\ntickTime=100\n\
              minSessionTimeout=200\nmaxSessionTimeout=60000\nadmin.enableServer=false\n\
              4lw.commands.whitelist=isro\n\
-             extendedTypesEnabled=true\n",
+             extendedTypesEnabled=true\n{lines}",
             directory.join("data").display()
         );
         fs::write(&file, text).expect("a file for the test");

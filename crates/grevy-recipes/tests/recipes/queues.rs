@@ -1,6 +1,6 @@
 //! Queues with and without priorities.
 
-use grevy_client::{Error, OpCode, WatcherType};
+use grevy_client::{CreateOptions, Error, OpCode, WatcherType};
 use grevy_recipes::{Priority, PriorityQueue, Queue, WorkQueue};
 use grevy_testing::{Network, Relay, TestServer};
 use std::collections::BTreeSet;
@@ -39,6 +39,28 @@ async fn elements_come_out_once_and_in_order() {
     let waiting = tokio::spawn(async move { waiting.take().await });
     queue.put(b"last").await.unwrap();
     assert_eq!(waiting.await.unwrap().unwrap(), b"last");
+}
+
+/// A consumer that has read the earlier element would otherwise delete the later one, and deliver the earlier one again.
+#[tokio::test]
+async fn a_name_is_not_used_again_after_the_queue_was_empty() {
+    let server = TestServer::with_settings("names", "znode.container.checkIntervalMs=20\n");
+    let client = server.client().await;
+    let queue = Queue::new(&client, "/queue");
+    let mut names = BTreeSet::new();
+    for _ in 0..2 {
+        queue.put(b"").await.unwrap();
+        names.extend(client.get_children("/queue").await.unwrap().0);
+        queue.take().await.unwrap();
+        // Waits until the server has looked for empty containers.
+        let container = CreateOptions::container();
+        client.create("/sign", b"", &container).await.unwrap();
+        client.create("/sign/a", b"", &container).await.unwrap();
+        let (_, removal) = client.exists_and_watch("/sign").await.unwrap();
+        client.delete("/sign/a", None).await.unwrap();
+        removal.changed().await.unwrap();
+    }
+    assert_eq!(names.len(), 2, "{names:?}");
 }
 
 #[tokio::test]
