@@ -7,7 +7,7 @@ use core::cmp::Reverse;
 /// Bytes that a watcher's entry on a path takes up in the lists of both, about.
 const ENTRY: usize = 24;
 /// Bytes that a watched path takes up besides its text, about.
-pub(super) const PATH: usize = 56;
+pub(super) const PATH: usize = 64;
 
 /// A watcher's part of the memory. A path counts in full for each of its watchers.
 #[derive(Debug, Default, Clone, Copy)]

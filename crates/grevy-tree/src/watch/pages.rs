@@ -233,7 +233,7 @@ mod tests {
         let kept = [ids[0], ids[10 * PAGE]];
         let others = ids.iter().filter(|id| !kept.contains(id));
         others.for_each(|id| pages.remove(*id));
-        assert!(allocated(&pages) < 600_000, "{}", allocated(&pages));
+        assert!(allocated(&pages) < 700_000, "{}", allocated(&pages));
         assert_eq!(pages.path(kept[1]), format!("/{:01000}", 10 * PAGE));
         assert_eq!(pages.insert("/next", 0), PathId(1));
     }

@@ -16,12 +16,14 @@ pub(super) struct Watch {
 #[derive(Debug)]
 pub(super) enum Watches {
     One(Watch),
-    Many(Vec<Watch>),
+    /// Entries without modes stay until they are half of all, and the number counts them. Removing each at once would
+    /// move all others, and many watchers leave together.
+    Many(Vec<Watch>, usize),
 }
 
 impl Default for Watches {
     fn default() -> Self {
-        Self::Many(Vec::new())
+        Self::Many(Vec::new(), 0)
     }
 }
 
@@ -29,14 +31,14 @@ impl Watches {
     pub(super) fn as_slice(&self) -> &[Watch] {
         match self {
             Self::One(watch) => slice::from_ref(watch),
-            Self::Many(watches) => watches,
+            Self::Many(watches, _) => watches,
         }
     }
 
     pub(super) fn as_mut_slice(&mut self) -> &mut [Watch] {
         match self {
             Self::One(watch) => slice::from_mut(watch),
-            Self::Many(watches) => watches,
+            Self::Many(watches, _) => watches,
         }
     }
 
@@ -55,21 +57,21 @@ impl Watches {
         let watch = Watch { watcher, modes };
         match (found, modes, &mut *self) {
             (Err(_), 0, _) => {}
-            (Ok(at), 0, Self::Many(watches)) if watches.len() > 1 => {
-                watches.remove(at);
-            }
-            (Ok(_), 0, _) => *self = Self::Many(Vec::new()),
-            (Ok(at), _, _) => {
-                if let Some(old) = self.as_mut_slice().get_mut(at) {
-                    *old = watch;
+            (Ok(_), 0, Self::One(_)) => *self = Self::default(),
+            (Ok(_), _, Self::One(old)) => *old = watch,
+            (Ok(at), _, Self::Many(watches, empty)) => {
+                let old = core::mem::replace(&mut watches[at], watch);
+                *empty = *empty + usize::from(modes == 0) - usize::from(old.modes == 0);
+                if *empty * 2 >= watches.len() {
+                    self.drop_empty();
                 }
             }
-            (Err(_), _, Self::Many(watches)) if watches.is_empty() => *self = Self::One(watch),
-            (Err(at), _, Self::Many(watches)) => watches.insert(at, watch),
+            (Err(_), _, Self::Many(watches, _)) if watches.is_empty() => *self = Self::One(watch),
+            (Err(at), _, Self::Many(watches, _)) => watches.insert(at, watch),
             (Err(at), _, Self::One(other)) => {
                 let mut both = Vec::from([*other]);
                 both.insert(at, watch);
-                *self = Self::Many(both);
+                *self = Self::Many(both, 0);
             }
         }
     }
@@ -77,9 +79,32 @@ impl Watches {
     /// Removes entries without modes.
     pub(super) fn drop_empty(&mut self) {
         match self {
-            Self::One(watch) if watch.modes == 0 => *self = Self::Many(Vec::new()),
+            Self::One(watch) if watch.modes == 0 => *self = Self::default(),
             Self::One(_) => {}
-            Self::Many(watches) => watches.retain(|watch| watch.modes != 0),
+            Self::Many(watches, empty) => {
+                watches.retain(|watch| watch.modes != 0);
+                *empty = 0;
+            }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn leaving_watchers_are_removed_in_few_rounds_and_none_is_left() {
+        let mut watches = Watches::default();
+        (0..1000).for_each(|id| watches.set(WatcherId(id), 1));
+        let mut lengths = Vec::new();
+        for id in 0..1000 {
+            assert_eq!(watches.get(WatcherId(id)), 1);
+            watches.set(WatcherId(id), 0);
+            assert_eq!(watches.get(WatcherId(id)), 0);
+            lengths.push(watches.as_slice().len());
+        }
+        lengths.dedup();
+        assert_eq!(lengths, [1000, 500, 250, 125, 62, 31, 15, 7, 3, 1, 0]);
     }
 }
