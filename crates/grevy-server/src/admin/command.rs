@@ -40,6 +40,8 @@ enum Run {
     Always(fn(&Parts, &Query) -> Facts),
     /// Returns facts about all watches or ephemeral znodes, if the server serves.
     Report(fn(&Parts, &Query) -> Facts),
+    /// Returns facts about all connections, if the server serves.
+    Connections(fn(&Parts, &Query) -> Facts),
     Snapshot,
     Restore,
     Shed,
@@ -127,7 +129,7 @@ pub const COMMANDS: &[Command] = &[
         .resets()
         .also(&["crst"])
         .about("Resets the counters of all connections."),
-    Command::serving("connections", facts::connections)
+    Command::new("connections", Run::Connections(facts::connections))
         .also(&["cons"])
         .about("All connections with their sessions and counters; with `?most=100`, the busiest."),
     Command::serving("dirs", facts::dirs).about("The size of snapshots and logs, in bytes."),
@@ -196,7 +198,7 @@ pub const COMMANDS: &[Command] = &[
         .resets()
         .also(&["srst"])
         .about("Resets the server's counters."),
-    Command::serving("stats", facts::stats)
+    Command::new("stats", Run::Connections(facts::stats))
         .also(&["stat"])
         .about("Same as `server_stats`, with the connections."),
     Command::always("system_properties", facts::system_properties)
@@ -327,10 +329,15 @@ async fn run(admin: &Admin, command: &'static Command, request: Request, ids: Ve
             let parts = admin.parts().clone();
             apart(move || reply::facts(command.name, look_up(&parts, &query))).await
         }
-        Run::Report(look_up) => {
+        Run::Report(look_up) | Run::Connections(look_up) => {
+            // Monitoring asks for the connections, and must not wait for a report on a million watches.
+            let line = match command.run {
+                Run::Report(_) => &admin.0.reports,
+                _ => &admin.0.connection_reports,
+            };
             let parts = admin.parts().clone();
             let look_up = move || look_up(&parts, &query);
-            admin.0.reports.answer(command.name, look_up).await
+            line.answer(command.name, look_up).await
         }
         Run::Snapshot => snapshot::run(admin, command.name, &query).await,
         Run::Restore => {

@@ -67,6 +67,7 @@ struct Inner {
     /// Held while a part of the log is copied.
     copying: Mutex<()>,
     reports: reports::Reports,
+    connection_reports: reports::Reports,
     /// The state of the API behind the page.
     desk: browse::Desk,
 }
@@ -85,6 +86,7 @@ impl Admin {
             restoring: Mutex::default(),
             copying: Mutex::default(),
             reports: reports::Reports::default(),
+            connection_reports: reports::Reports::default(),
             desk: browse::Desk::new(workers),
             parts,
         }))

@@ -1,8 +1,7 @@
-//! Limits the reports on all watches or ephemeral znodes, which may take seconds and hundreds of megabytes.
+//! Limits the reports on all watches, ephemeral znodes or connections, which may take seconds and hundreds of megabytes.
 //!
 //! One is made at a time, and only while the earlier ones that are not sent yet leave room.
 
-use super::apart_in;
 use super::body::CHUNK;
 use super::reply::{self, Facts};
 use axum::http::StatusCode;
@@ -11,10 +10,11 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, mpsc};
 use std::task::{Context, Poll};
+use std::thread;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 /// Bytes of unsent reports from which on no further one is made.
@@ -28,7 +28,11 @@ pub(super) struct Reports {
     turn: Arc<Semaphore>,
     /// One permit for each free byte.
     room: Arc<Semaphore>,
+    /// The thread that makes the reports, from the first one on. Each other thread would keep their memory in a heap of its own.
+    maker: OnceLock<Option<mpsc::Sender<Job>>>,
 }
+
+type Job = Box<dyn FnOnce() + Send>;
 
 /// A report that keeps its room until it is sent, or its connection has ended.
 struct Unsent {
@@ -59,6 +63,7 @@ impl Default for Reports {
         Self {
             turn: Arc::new(Semaphore::new(1)),
             room: Arc::new(Semaphore::new(ROOM)),
+            maker: OnceLock::new(),
         }
     }
 }
@@ -74,8 +79,12 @@ impl Reports {
             let why = "other clients have not read their long reports yet; try again later";
             return reply::error(StatusCode::SERVICE_UNAVAILABLE, command, why);
         };
-        let make = move || reply::text_of_facts(command, look_up());
-        let (_turn, text) = apart_in(turn, make).await;
+        // The turn lasts until the report is made, even if the client hangs up.
+        let make = move || (turn, reply::text_of_facts(command, look_up()));
+        let Some((_turn, text)) = self.run(make).await else {
+            let why = "the server cannot start a thread for reports; check its limit of processes and restart it";
+            return reply::error(StatusCode::SERVICE_UNAVAILABLE, command, why);
+        };
         // Only the holder of the turn takes room.
         let bytes = text.len().min(self.room.available_permits()) as u32;
         let _room = self.room.clone().try_acquire_many_owned(bytes).ok();
@@ -84,6 +93,22 @@ impl Reports {
             StatusCode::OK,
             axum::body::Body::new(Unsent { rest, _room }),
         )
+    }
+
+    /// Has the thread for reports call `make`. Returns `None` if there is no such thread.
+    async fn run<R: Send + 'static>(&self, make: impl FnOnce() -> R + Send + 'static) -> Option<R> {
+        let maker = self.maker.get_or_init(|| {
+            let (sender, jobs) = mpsc::channel::<Job>();
+            let thread = thread::Builder::new().name("reports".to_owned());
+            let started = thread.spawn(move || jobs.into_iter().for_each(|job| job()));
+            started.is_ok().then_some(sender)
+        });
+        let (sender, result) = oneshot::channel();
+        maker
+            .as_ref()?
+            .send(Box::new(move || drop(sender.send(make()))))
+            .ok()?;
+        result.await.ok()
     }
 
     async fn take_turn(&self) -> Option<OwnedSemaphorePermit> {
