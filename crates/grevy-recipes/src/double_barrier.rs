@@ -17,7 +17,7 @@
 //!    others delete their znodes, and wait for the one with the smallest. Go to 2.
 //! 4. A member that is out deletes `ready`, if nobody has. It deletes only the one that it found
 //!    when it began to leave. A slow member thus does not close the barrier to those who came for
-//!    the next time.
+//!    the next time, unless it is paused between its last look and the deletion.
 //!
 //! **Session loss.** When a member's session ends, its znode goes. Those who leave do not wait for
 //! it, and those who enter need somebody else. Members that are in stay in. The lost member itself

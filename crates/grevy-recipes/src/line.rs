@@ -11,7 +11,7 @@ pub(crate) struct Line {
     pub client: Client,
     pub path: String,
     pub prefix: &'static str,
-    /// The kind of the queue's own znode. [`Line::take`] needs a persistent one: a container's numbers begin anew, so a
+    /// The kind of the queue's own znode. [`Line::take`] needs a persistent one. A container's numbers begin anew, so a
     /// consumer could read one element and then delete a later one of the same name.
     pub parent: fn() -> CreateOptions,
 }

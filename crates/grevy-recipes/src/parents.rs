@@ -10,7 +10,7 @@ pub(crate) async fn ensure(client: &Client, path: &str) -> Result<(), Error> {
     ensure_as(client, path, &CreateOptions::container()).await
 }
 
-/// Like [`ensure`], with these options for the znode itself.
+/// Works like [`ensure`], with these options for the znode itself.
 pub(crate) async fn ensure_as(
     client: &Client,
     path: &str,

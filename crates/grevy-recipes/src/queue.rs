@@ -19,9 +19,10 @@
 //! Work that must be handled *at least once* needs a [`WorkQueue`](crate::WorkQueue).
 //!
 //! **The queue's znode** stays when the queue is empty, so that no number is used twice. Curator and
-//! earlier versions of this crate make a container instead. If the servers remove that between a
-//! consumer's read and its deletion, one element is delivered twice and another is lost. To rule
-//! this out, create the znode as a persistent one before they do.
+//! earlier versions of this crate make a container instead, and so does a recipe below the queue's
+//! path that is used first. If the servers remove a container between a consumer's read and its
+//! deletion, one element is delivered twice and another is lost. To rule this out, create the znode
+//! as a persistent one beforehand.
 //!
 //! **Session loss.** Elements stay. If the answer to a put is lost, the error says so
 //! (`OutcomeUnknown`): the element may be in the queue or not, and is not put again.

@@ -209,9 +209,10 @@ impl Job {
         loop {
             match patient(&client, || client.multi(both.clone())).await {
                 Ok(_) => break,
-                // Nobody else deletes the entry while the session lasts.
+                // Nobody else deletes this znode while the session lasts. A later job may have the same name.
                 Err(Error::OutcomeUnknown { .. }) => {
-                    if look(&client, &self.entry).await?.is_none() {
+                    let held = look(&client, self.hold.path()).await?;
+                    if held.is_none_or(|stat| stat.czxid != self.hold.token()) {
                         break;
                     }
                 }

@@ -192,3 +192,29 @@ async fn work_is_done_once_even_if_the_answer_to_its_end_is_lost() {
     done.unwrap();
     assert_eq!(queue.count().await.unwrap(), 0);
 }
+
+#[tokio::test]
+async fn a_lost_answer_to_the_end_of_work_ends_no_later_job_of_the_same_name() {
+    let server = TestServer::new("work-again");
+    let relay = Relay::to(&server).await;
+    let client = relay.connector().connect().await.unwrap();
+    let queue = WorkQueue::new(&client, "/work");
+    queue.put(b"a", Priority::NORMAL).await.unwrap();
+    let job = queue.take().await.unwrap();
+    let (other, path) = (server.client().await, job.path().to_owned());
+    let (_, _, gone) = other.get_data_and_watch(&path).await.unwrap();
+    relay.mute_at(OpCode::Multi);
+    let later = async {
+        gone.changed().await.unwrap();
+        // Removes the empty container, as the servers do.
+        other.delete("/work/entries", None).await.unwrap();
+        let queue = WorkQueue::new(&other, "/work");
+        queue.put(b"b", Priority::NORMAL).await.unwrap();
+        let job = queue.take().await.unwrap();
+        relay.cut();
+        job
+    };
+    let (done, later) = tokio::join!(job.done(), later);
+    done.unwrap();
+    assert_eq!((later.path(), queue.count().await.unwrap()), (&*path, 1));
+}
