@@ -55,7 +55,7 @@ impl Node {
         txn: &Txn<'_>,
         tree: &Tree,
     ) -> bool {
-        // Only the leader knew which servers were in sync.
+        // The leader alone knew which servers were in sync.
         if request.op == OpCode::Reconfig {
             return true;
         }
@@ -130,7 +130,10 @@ fn fits(txn: &Txn<'_>, op: OpCode, mut record: Reader<'_>) -> bool {
 
 /// Whether a znode has the path that was asked for, perhaps with a sequence number behind it.
 fn is_name_for(path: &str, asked: &[u8]) -> bool {
-    let is_number = |rest: &[u8]| rest.len() >= 10 && rest[1..].iter().all(u8::is_ascii_digit);
+    let is_number = |rest: &[u8]| {
+        let digits = rest.strip_prefix(b"-").unwrap_or(rest);
+        rest.len() >= 10 && digits.iter().all(u8::is_ascii_digit)
+    };
     let rest = path.as_bytes().strip_prefix(asked);
     rest.is_some_and(|rest| rest.is_empty() || is_number(rest))
 }
@@ -236,7 +239,7 @@ mod tests {
         let request = asked(OpCode::Create2, &create);
         assert!(is_possible(&created("/lock-0000000007"), &request));
         assert!(is_possible(&created("/lock--2147483648"), &request));
-        for other in ["/queue-0000000007", "/lock-7", "/lock-/0/000000007"] {
+        for other in ["/queue-0000000007", "/lock-7", "/lock-/0000000007"] {
             assert!(!is_possible(&created(other), &request), "{other}");
         }
     }

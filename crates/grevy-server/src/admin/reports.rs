@@ -14,7 +14,7 @@ use std::sync::{Arc, OnceLock, mpsc};
 use std::task::{Context, Poll};
 use std::thread;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 /// Bytes of unsent reports from which on no further one is made.
@@ -25,7 +25,8 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// The line for long reports.
 #[derive(Debug)]
 pub(super) struct Reports {
-    turn: Arc<Semaphore>,
+    /// The turn to make a report, with the time when the last one was made.
+    turn: Arc<Mutex<Instant>>,
     /// One permit for each free byte.
     room: Arc<Semaphore>,
     /// The thread that makes the reports, from the first one on. Each other thread would keep their memory in a heap of its own.
@@ -61,7 +62,7 @@ impl Body for Unsent {
 impl Default for Reports {
     fn default() -> Self {
         Self {
-            turn: Arc::new(Semaphore::new(1)),
+            turn: Arc::new(Mutex::new(Instant::now())),
             room: Arc::new(Semaphore::new(ROOM)),
             maker: OnceLock::new(),
         }
@@ -81,11 +82,12 @@ impl Reports {
         };
         // The turn lasts until the report is made, even if the client hangs up.
         let make = move || (turn, reply::text_of_facts(command, look_up()));
-        let Some((_turn, text)) = self.run(make).await else {
+        let Some((mut turn, text)) = self.run(make).await else {
             let why = "the server cannot start a thread for reports; check its limit of processes and restart it";
             return reply::error(StatusCode::SERVICE_UNAVAILABLE, command, why);
         };
-        // Only the holder of the turn takes room.
+        *turn = Instant::now();
+        // Nobody else takes room during this turn.
         let bytes = text.len().min(self.room.available_permits()) as u32;
         let _room = self.room.clone().try_acquire_many_owned(bytes).ok();
         let rest = text.into();
@@ -111,9 +113,11 @@ impl Reports {
         result.await.ok()
     }
 
-    async fn take_turn(&self) -> Option<OwnedSemaphorePermit> {
-        let deadline = Instant::now() + PATIENCE;
-        let turn = self.turn.clone().acquire_owned().await.ok()?;
+    async fn take_turn(&self) -> Option<OwnedMutexGuard<Instant>> {
+        let asked = Instant::now();
+        let turn = self.turn.clone().lock_owned().await;
+        // The reader of the last report gets the whole time, however long this request has waited for its turn.
+        let deadline = asked.max(*turn) + PATIENCE;
         let room = timeout_at(deadline, self.room.acquire()).await;
         room.is_ok().then_some(turn)
     }
@@ -137,5 +141,20 @@ mod tests {
         assert_eq!(third.status(), StatusCode::SERVICE_UNAVAILABLE);
         drop(first);
         assert_eq!(reports.answer("dump", long).await.status(), StatusCode::OK);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_long_wait_for_the_turn_leaves_the_last_reader_its_time() {
+        let reports = Reports::default();
+        let mut turn = reports.take_turn().await.expect("there is room");
+        let room = reports.room.try_acquire_many(ROOM as u32);
+        let earlier = async {
+            tokio::time::sleep(PATIENCE * 2).await;
+            *turn = Instant::now();
+            drop(turn);
+            tokio::time::sleep(PATIENCE / 2).await;
+            drop(room);
+        };
+        assert!(tokio::join!(reports.take_turn(), earlier).0.is_some());
     }
 }

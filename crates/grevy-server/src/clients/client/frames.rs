@@ -25,6 +25,8 @@ pub(super) const HEADER: usize = 8;
 /// The clock is read after this many bytes of requests and answers, or after [`MANY`] frames.
 const LONG: usize = 4096;
 const MANY: usize = 16;
+/// Frames of up to this many bytes, such as pings, wait for room only if their answers show znodes.
+const TINY: usize = 64;
 
 impl Client {
     /// Answers reads that had to wait because too much output was unsent.
@@ -240,7 +242,7 @@ impl<'b> Frames<'_, 'b> {
             intake.weigh(effort::weight(op, record, 0) + events, record.len())
         };
         // Each request that waits behind others takes up memory, even if its answer is short.
-        let waits = self.wire.conn.outstanding() > 0;
+        let waits = self.wire.conn.outstanding() > 0 && frame.len() > TINY;
         if is_submitted(op) {
             if !self.is_apart && client.joins_line(self.wire, weight()) {
                 return Some(Next::Ready);
