@@ -198,7 +198,7 @@ async fn a_lost_answer_to_the_end_of_work_ends_no_later_job_of_the_same_name() {
     let server = TestServer::new("work-again");
     let relay = Relay::to(&server).await;
     let client = relay.connector().connect().await.unwrap();
-    let queue = WorkQueue::new(&client, "/work");
+    let queue = WorkQueue::new(&client, "/jobs");
     queue.put(b"a", Priority::NORMAL).await.unwrap();
     let job = queue.take().await.unwrap();
     let (other, path) = (server.client().await, job.path().to_owned());
@@ -207,8 +207,8 @@ async fn a_lost_answer_to_the_end_of_work_ends_no_later_job_of_the_same_name() {
     let later = async {
         gone.changed().await.unwrap();
         // Removes the empty container, as the servers do.
-        other.delete("/work/entries", None).await.unwrap();
-        let queue = WorkQueue::new(&other, "/work");
+        other.delete("/jobs/entries", None).await.unwrap();
+        let queue = WorkQueue::new(&other, "/jobs");
         queue.put(b"b", Priority::NORMAL).await.unwrap();
         let job = queue.take().await.unwrap();
         relay.cut();
