@@ -74,10 +74,13 @@ impl Node {
 
     fn is_under_way(&self, waiting: &Waiting) -> bool {
         let request = &waiting.request;
+        if !waiting.is_sent_as(request.xid) {
+            return false;
+        }
         self.queue.iter().any(|queued| match queued {
             Queued::Txn { header, entry, .. } => {
                 header.session == request.session
-                    && waiting.is_sent_as(header.cxid)
+                    && header.cxid == request.xid
                     && TxnEntry::from_bytes(entry)
                         .is_ok_and(|entry| outcome::is_possible(&entry.txn, request))
             }
