@@ -12,12 +12,15 @@
 //!
 //! 1. List the members. Only these count from now on; later ones come for the next time.
 //! 2. Look which of them are left. If there is none, this member is out. If it is the only one, it
-//!    deletes its znode, and is out.
+//!    deletes its znode and `ready` in one transaction, and is out.
 //! 3. Otherwise the member with the smallest name waits until the one with the greatest is gone. All
 //!    others delete their znodes, and wait for the one with the smallest. Go to 2.
-//! 4. A member that is out deletes `ready`, if nobody has. It deletes only the one that it found
-//!    when it began to leave. A slow member thus does not close the barrier to those who came for
-//!    the next time, unless it is paused between its last look and the deletion.
+//! 4. A member that is out deletes `ready`, if nobody has: the last member may be lost, or be one of
+//!    Curator or kazoo.
+//!
+//! A member deletes only the `ready` that it found when it began to leave. A slow member thus does
+//! not close the barrier to those who came for the next time. Two rare cases remain if a member is
+//! paused between its last look and the deletion: step 4, and a member beyond the agreed number.
 //!
 //! **Session loss.** When a member's session ends, its znode goes. Those who leave do not wait for
 //! it, and those who enter need somebody else. Members that are in stay in. The lost member itself
@@ -30,7 +33,7 @@
 use crate::hold::Hold;
 use crate::parents::{child, name};
 use crate::patience::{names_below, patient, until_changed};
-use grevy_client::{Client, CreateOptions, Error, ErrorCode, EventType, Zxid};
+use grevy_client::{Client, CreateOptions, Error, ErrorCode, EventType, Transaction, Zxid};
 
 const READY: &str = "ready";
 
@@ -140,6 +143,20 @@ impl DoubleBarrier {
         Ok(stat.map(|stat| stat.czxid))
     }
 
+    /// Whether the barrier has stayed open since this transaction opened it.
+    async fn is_open_since(&self, opened: Option<Zxid>) -> Result<bool, Error> {
+        Ok(opened.is_some() && self.opened().await? == opened)
+    }
+
+    /// Deletes the last member's znode together with `ready`. Returns whether that has certainly happened.
+    async fn close_with(&self, last: &Hold) -> bool {
+        let mut both = Transaction::new();
+        both.delete(last.path(), None)
+            .delete(&child(&self.path, READY), None);
+        let closed = patient(&self.client, || self.client.multi(both.clone())).await;
+        closed.is_ok()
+    }
+
     /// Lists the members' names, in their order.
     async fn present(&self) -> Result<Vec<String>, Error> {
         let mut names = names_below(&self.client, &self.path).await?;
@@ -196,15 +213,17 @@ impl Inside {
                     }
                     barrier.wait_for(first).await?;
                 }
-                _ => {
-                    if let Some(hold) = hold.take() {
-                        hold.release().await?;
-                    }
-                    break;
-                }
+                _ => break,
             }
         }
-        if opened.is_none() || barrier.opened().await? != opened {
+        if let Some(mut hold) = hold {
+            if barrier.is_open_since(opened).await? && barrier.close_with(&hold).await {
+                hold.set_gone();
+                return Ok(());
+            }
+            hold.release().await?;
+        }
+        if !barrier.is_open_since(opened).await? {
             return Ok(());
         }
         let ready = child(&barrier.path, READY);

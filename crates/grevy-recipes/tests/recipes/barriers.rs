@@ -69,6 +69,40 @@ async fn members_enter_and_leave_together() {
 }
 
 #[tokio::test]
+async fn a_double_barrier_closes_in_the_transaction_that_lets_its_members_out() {
+    let server = TestServer::new("double-barrier-closes");
+    let client = server.client().await;
+    let barrier = DoubleBarrier::new(&client, "/barrier", 2);
+    let (first, second) = tokio::try_join!(barrier.enter(), barrier.enter()).unwrap();
+    let before = client.set_data("/", b"", None).await.unwrap().mzxid;
+    tokio::try_join!(first.leave(), second.leave()).unwrap();
+    let after = client.set_data("/", b"", None).await.unwrap().mzxid;
+    assert_eq!(after.0 - before.0, 3, "each member writes once");
+    assert!(client.exists("/barrier/ready").await.unwrap().is_none());
+}
+
+#[tokio::test]
+async fn the_last_member_leaves_although_its_answer_is_lost() {
+    let server = TestServer::new("double-barrier-lost");
+    let relay = Relay::to(&server).await;
+    let client = relay.connector().connect().await.unwrap();
+    let other = server.client().await;
+    let ours = DoubleBarrier::new(&client, "/barrier", 1);
+    let inside = ours.enter().await.unwrap();
+    relay.mute_at(OpCode::Multi);
+    let next_time = async {
+        Barrier::new(&other, "/barrier/ready").wait().await.unwrap();
+        let theirs = DoubleBarrier::new(&other, "/barrier", 1);
+        let inside = theirs.enter().await.unwrap();
+        relay.cut();
+        inside
+    };
+    let (left, _inside) = tokio::join!(inside.leave(), next_time);
+    left.unwrap();
+    assert!(other.exists("/barrier/ready").await.unwrap().is_some());
+}
+
+#[tokio::test]
 async fn nobody_waits_for_a_member_that_is_gone() {
     for fate in Fate::ALL {
         let server = TestServer::new(&format!("double-barrier-{fate:?}"));
