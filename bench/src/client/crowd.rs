@@ -7,6 +7,12 @@ use std::time::Duration;
 
 /// Number of connections of one crowd.
 const CLIENTS: usize = 30;
+/// Number of connections of one crowd that sends in bursts.
+const IN_BURSTS: usize = 100;
+/// Time between two bursts.
+const CALM: Duration = Duration::from_millis(500);
+/// Size of an ordinary request.
+const SHORT: usize = 2;
 /// Longest wait for an answer.
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -20,15 +26,21 @@ pub struct Crowd {
     pub size: usize,
     /// Requests that each client sends at once.
     depth: usize,
+    /// Whether all clients are quiet for a while, and then send at the same time.
+    bursts: bool,
 }
 
 impl Crowd {
-    pub const ALL: [Crowd; 5] = [
-        Crowd::of("crowd: gets", Heavy::GetData, 2, 2000),
+    pub const ALL: [Crowd; 6] = [
+        Crowd::of("crowd: gets", Heavy::GetData, SHORT, 2000),
         Crowd::of("crowd: large gets", Heavy::GetData, LARGEST, 1),
-        Crowd::of("crowd: sets", Heavy::SetData, 2, 500),
+        Crowd::of("crowd: sets", Heavy::SetData, SHORT, 500),
         Crowd::of("crowd: large sets", Heavy::SetData, LARGEST, 1),
         Crowd::of("crowd: multis", Heavy::MultiSet, 1000, 4),
+        Crowd {
+            bursts: true,
+            ..Crowd::of("crowd: bursts of watches", Heavy::SetWatches, 1000, 4)
+        },
     ];
 
     const fn of(name: &'static str, request: Heavy, size: usize, depth: usize) -> Crowd {
@@ -37,6 +49,7 @@ impl Crowd {
             request,
             size,
             depth,
+            bursts: false,
         }
     }
 
@@ -47,13 +60,21 @@ impl Crowd {
                 self.request.write(out, xid, self.size);
             })
         };
-        let clients = (0..CLIENTS).map(|_| Client::connect(server, PATIENCE));
+        let count = if self.bursts { IN_BURSTS } else { CLIENTS };
+        let clients = (0..count).map(|_| Client::connect(server, PATIENCE));
         let mut clients = clients.collect::<Result<Vec<_>>>()?;
         clients.iter_mut().try_for_each(send)?;
         while !is_over() {
             for client in &mut clients {
                 client.receive_all(self.name, self.depth)?;
-                send(client)?;
+                match self.bursts {
+                    true => Heavy::GetData.ask(client, SHORT)?,
+                    false => send(client)?,
+                }
+            }
+            if self.bursts {
+                std::thread::sleep(CALM);
+                clients.iter_mut().try_for_each(send)?;
             }
         }
         let mut clients = clients.iter_mut();

@@ -4,6 +4,9 @@
 //! turns. Connections whose last turn was much work therefore wait in a line. After a few of them, the worker looks
 //! for new requests of all others.
 //!
+//! Many quiet connections may become busy at once, as when all clients come back and set their watches again. Once
+//! a few have done so, the next quiet ones are on trial: each gets a very short turn, and joins the line if it has more.
+//!
 //! Work is estimated from bytes, because a clock would also count waits for locks and for the processor. Its unit is
 //! about half a microsecond.
 
@@ -12,6 +15,7 @@ use grevy_node::ClientId;
 use hashbrown::HashSet;
 use std::cell::RefCell;
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 /// Bytes of requests that are handled in a unit of work.
 const HANDLED: usize = 64;
@@ -26,6 +30,12 @@ const BUSY: usize = 64;
 /// Work for busy connections after which the worker looks for new requests. No turn counts for more, so that no
 /// connection waits for many turns of each other one.
 const ROUND: usize = 1024;
+/// Most bytes that a connection on trial receives at once.
+pub const TRIAL: usize = BUSY * HANDLED;
+/// Longest answer that a connection on trial gets, in bytes.
+const TRIAL_ANSWER: usize = 16 << 10;
+/// A busy connection is quiet again after it has sent nothing for so long.
+pub const REST: Duration = Duration::from_millis(100);
 
 thread_local! {
     static BUSY_LINE: RefCell<BusyLine> = RefCell::default();
@@ -41,32 +51,49 @@ struct BusyLine {
     for_busy: usize,
     /// Work for quiet connections while busy ones waited in this round.
     for_quiet: usize,
-    /// Wakes [`keep_serving`] while the line is empty.
+    /// Work for connections that were taken for quiet and were busy in this round.
+    unforeseen: usize,
+    /// Wakes [`keep_serving`] while no new round is needed.
     idle: Option<Waker>,
 }
 
 impl BusyLine {
-    /// Returns whether a connection may have its turn now. If not, the connection waits in line.
-    fn enter(&mut self, id: ClientId, work: usize, waker: &Waker) -> bool {
+    /// Gives a connection its turn, or a place in the line.
+    fn enter(&mut self, id: ClientId, work: usize, waker: &Waker) -> Standing {
         let (work, is_empty) = (work.min(ROUND), self.line.is_empty());
         if work < BUSY {
             self.for_quiet += if is_empty { 0 } else { work + CALLS };
-            return true;
+            return match self.unforeseen < ROUND {
+                true => Standing::Quiet,
+                false => Standing::OnTrial,
+            };
         }
         if is_empty && self.for_busy < ROUND {
             self.for_busy += work;
-            return true;
+            return Standing::Busy;
         }
         self.line.push((id, work, waker.clone()), work);
         self.waiting.insert(id);
+        self.ask_for_round();
+        Standing::InLine
+    }
+
+    /// Counts the work of a turn that was given to a quiet connection.
+    fn was_busy(&mut self, work: usize) {
+        self.unforeseen += work;
+        if self.unforeseen >= ROUND {
+            self.ask_for_round();
+        }
+    }
+
+    fn ask_for_round(&mut self) {
         if let Some(idle) = self.idle.take() {
             idle.wake();
         }
-        false
     }
 
     fn poll_filled(&mut self, cx: &Context<'_>) -> Poll<()> {
-        if !self.line.is_empty() {
+        if !self.line.is_empty() || self.unforeseen >= ROUND {
             return Poll::Ready(());
         }
         self.idle = Some(cx.waker().clone());
@@ -78,6 +105,7 @@ impl BusyLine {
     fn begin_round(&mut self) {
         let most = std::mem::take(&mut self.for_quiet).max(ROUND);
         self.for_busy = 0;
+        self.unforeseen = 0;
         while self.for_busy < most
             && let Some((id, work, waker)) = self.line.pop()
         {
@@ -98,37 +126,106 @@ pub async fn keep_serving() {
     }
 }
 
+/// The reason why a connection has its present turn, or has none.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum Standing {
+    #[default]
+    Quiet,
+    /// Quiet so far, but so were others that have been busy just now.
+    OnTrial,
+    /// Has more than a trial allows, and ends its turn.
+    Outgrown,
+    Busy,
+    InLine,
+}
+
+/// Requests that were handled together.
+#[derive(Debug, Default, Clone, Copy)]
+pub struct Handled {
+    /// Their bytes.
+    pub bytes: usize,
+    /// The number of those that go to the node.
+    pub submitted: usize,
+    /// Bytes of the answers that were made at once.
+    pub answered: usize,
+}
+
+impl Handled {
+    /// Whether a connection on trial may have this request handled.
+    pub fn fits_trial(self) -> bool {
+        self.bytes < TRIAL && self.answered <= TRIAL_ANSWER
+    }
+
+    fn work(self) -> usize {
+        self.bytes.div_ceil(HANDLED) + self.submitted * SUBMITTED
+    }
+
+    /// Estimates the work for so many further bytes of the same connection.
+    fn work_for(self, more: usize) -> usize {
+        let work = self.work() + self.answered / TRANSFERRED;
+        let alike = work.saturating_mul(more).checked_div(self.bytes);
+        alike.unwrap_or(more / HANDLED)
+    }
+}
+
 /// How busy one connection is.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Busyness {
     /// Work in the present or last turn.
     work: u16,
-    is_in_line: bool,
+    standing: Standing,
 }
 
 impl Busyness {
     /// Waits for the connection's turn. Returns the state to pass to [`Busyness::end_turn`].
     pub fn poll_turn(&mut self, id: ClientId, cx: &Context<'_>) -> Poll<Self> {
-        self.is_in_line = BUSY_LINE.with_borrow_mut(|busy| match self.is_in_line {
-            true => busy.waiting.contains(&id),
-            false => !busy.enter(id, self.work.into(), cx.waker()),
+        self.standing = BUSY_LINE.with_borrow_mut(|busy| match self.standing {
+            Standing::InLine if busy.waiting.contains(&id) => Standing::InLine,
+            Standing::InLine => Standing::Busy,
+            _ => busy.enter(id, self.work.into(), cx.waker()),
         });
-        match self.is_in_line {
-            true => Poll::Pending,
-            false => Poll::Ready(std::mem::take(self)),
+        match self.standing {
+            Standing::InLine => Poll::Pending,
+            _ => Poll::Ready(std::mem::replace(self, Self { work: 0, ..*self })),
         }
     }
 
     /// Ends a turn. One without any work tells nothing about the next.
     pub fn end_turn(&mut self, before: Self) {
-        if self.work == 0 {
+        let work = usize::from(self.work);
+        if work == 0 {
             *self = before;
+        } else if work >= BUSY && self.standing == Standing::Quiet {
+            BUSY_LINE.with_borrow_mut(|busy| busy.was_busy(work));
         }
     }
 
-    /// Counts so many bytes of requests, of which `submitted` go to the node.
-    pub fn handled(&mut self, bytes: usize, submitted: usize) {
-        self.add(bytes.div_ceil(HANDLED) + submitted * SUBMITTED);
+    /// Forgets the work of the last turn if that was much, and the connection has had a [`REST`] since.
+    pub fn forget_if(&mut self, has_rested: impl FnOnce() -> bool) {
+        if usize::from(self.work) >= BUSY && self.standing != Standing::InLine && has_rested() {
+            self.work = 0;
+        }
+    }
+
+    /// Whether the present turn is only for [`TRIAL`] bytes, and a few of their requests.
+    pub fn is_on_trial(self) -> bool {
+        self.standing == Standing::OnTrial
+    }
+
+    /// Ends a trial, after which `more` bytes of requests like `sample` wait. These decide the place in line.
+    pub fn outgrow_trial(&mut self, sample: Handled, more: usize) {
+        self.standing = Standing::Outgrown;
+        self.add(sample.work_for(more).max(BUSY));
+    }
+
+    /// Whether the present turn has to end.
+    pub fn has_outgrown_trial(self) -> bool {
+        self.standing == Standing::Outgrown
+    }
+
+    /// Counts requests.
+    pub fn handled(&mut self, handled: Handled) {
+        self.add(handled.work());
     }
 
     /// Counts so many bytes that were sent or received.
@@ -152,8 +249,61 @@ mod tests {
     /// Waits for a turn, and handles so many bytes in it.
     async fn turn(busyness: &mut Busyness, id: u32, bytes: usize) {
         let before = std::future::poll_fn(|cx| busyness.poll_turn(ClientId(id), cx)).await;
-        busyness.handled(bytes, 0);
+        busyness.handled(reads(bytes));
         busyness.end_turn(before);
+    }
+
+    fn reads(bytes: usize) -> Handled {
+        Handled {
+            bytes,
+            ..Handled::default()
+        }
+    }
+
+    /// Whether a new connection would be on trial.
+    async fn is_trial_next() -> bool {
+        let mut busyness = Busyness::default();
+        std::future::poll_fn(|cx| busyness.poll_turn(ClientId(u32::MAX), cx)).await;
+        busyness.is_on_trial()
+    }
+
+    #[tokio::test]
+    async fn quiet_connections_are_on_trial_after_unforeseen_work_until_the_next_round() {
+        tokio::spawn(keep_serving());
+        for id in 0..100 {
+            turn(&mut Busyness::default(), id, 30).await;
+        }
+        assert!(!is_trial_next().await);
+        turn(&mut Busyness::default(), 0, ROUND * HANDLED).await;
+        assert!(is_trial_next().await);
+        for _ in 0..3 {
+            tokio::task::yield_now().await;
+        }
+        assert!(!is_trial_next().await);
+    }
+
+    #[tokio::test]
+    async fn a_busy_connection_that_has_rested_does_not_wait_in_line() {
+        tokio::spawn(keep_serving());
+        until(&crowd(0..100, ROUND * HANDLED), 300).await;
+        let cx = Context::from_waker(Waker::noop());
+        for has_rested in [true, false] {
+            let mut busyness = Busyness::default();
+            turn(&mut busyness, 100, ROUND * HANDLED).await;
+            busyness.forget_if(|| has_rested);
+            let turn = busyness.poll_turn(ClientId(100), &cx);
+            assert_eq!(turn.is_ready(), has_rested);
+        }
+    }
+
+    #[test]
+    fn work_that_waits_is_estimated_from_the_requests_before() {
+        let with_long_answer = Handled {
+            answered: 9 * TRANSFERRED,
+            ..reads(HANDLED)
+        };
+        let samples = [reads(0), reads(HANDLED), with_long_answer];
+        assert_eq!(samples.map(|it| it.work_for(5 * HANDLED)), [5, 5, 50]);
     }
 
     /// Starts connections that always have so many bytes to handle. Returns the count of their turns.

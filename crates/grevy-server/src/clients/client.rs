@@ -100,7 +100,7 @@ pub struct Wire {
     is_never_idle: bool,
     /// When the client had last been heard, and how many bytes lay in the socket, at the latest
     /// call of [`Client::heard`].
-    unreceived: (Time, u64),
+    unreceived: (Time, usize),
     /// Received bytes that the thread for long requests has left over.
     #[expect(
         clippy::box_collection,
@@ -318,8 +318,21 @@ impl Client {
 
     /// Whether requests of the client are not answered yet, as far as the server can know.
     fn has_requests(&self, wire: &Wire) -> bool {
-        let unreceived = rustix::io::ioctl_fionread(&self.socket).unwrap_or(0);
-        unreceived > 0 || wire.parked || wire.is_incomplete || wire.conn.outstanding() > 0
+        self.unreceived() > 0 || wire.parked || wire.is_incomplete || wire.conn.outstanding() > 0
+    }
+
+    /// Whether nothing was received for so long, and nothing is to be sent.
+    fn is_idle_for(&self, time: Duration) -> bool {
+        let received = Time(self.received.load(Ordering::Relaxed));
+        received + time <= self.shared.clock.time()
+            && !self.is_paused()
+            && !self.wire().has_output()
+    }
+
+    /// Bytes that wait in the socket.
+    fn unreceived(&self) -> usize {
+        let bytes = rustix::io::ioctl_fionread(&self.socket).unwrap_or(0);
+        bytes.try_into().unwrap_or(usize::MAX)
     }
 
     /// Whether the output ends with the answer that [parts](crate::clients::parting) the client. If so,

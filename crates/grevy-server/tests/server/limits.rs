@@ -269,6 +269,35 @@ fn reads_behind_a_write_are_all_answered() {
 }
 
 #[test]
+fn quiet_clients_that_all_become_busy_get_all_answers_in_order() {
+    let server = TestServer::new("all-become-busy", "");
+    let mut clients: Vec<_> = (0..48).map(|_| Client::connect(server.address)).collect();
+    let value = vec![1; 20_000];
+    clients[0].create("/large", &value, 0);
+    clients[0].create("/small", b"", 0);
+    // Each burst is one request, its number of repeats, and whether the answers are long.
+    let bursts = [
+        (Client::get_frame("/small"), 2_000, false),
+        (Client::get_frame("/large"), 3, true),
+        (Client::set_frame("/small", b""), 200, false),
+        (Client::set_frame("/large", &value), 1, false),
+    ];
+    for round in 0..bursts.len() {
+        clients.iter_mut().for_each(Client::ping);
+        let each = || bursts.iter().cycle().skip(round);
+        for (client, (frame, count, _)) in clients.iter_mut().zip(each()) {
+            let all = [frame.repeat(*count), Client::get_frame("/large")].concat();
+            client.stream.write_all(&all).expect("the server takes it");
+        }
+        for (client, &(_, count, is_long)) in clients.iter_mut().zip(each()) {
+            let mut answers = std::iter::repeat_with(|| client.receive().len() > value.len());
+            assert!(answers.by_ref().take(count).all(|it| it == is_long));
+            assert_eq!(answers.next(), Some(true));
+        }
+    }
+}
+
+#[test]
 fn events_wait_behind_an_answer_that_is_longer_than_all_of_them_may_be() {
     let server = TestServer::new("long-answer", "");
     let mut client = Client::connect(server.address);

@@ -1,7 +1,7 @@
 //! Requests that take long. The worker hands them over to another thread, and serves its other
 //! connections meanwhile. The connection itself is served again afterwards.
 
-use super::frames::{HEADER, answer_len};
+use super::frames::{HEADER, Most, answer_len};
 use super::serve::State;
 use super::{Client, Sent, Serve};
 use crate::clients::word::Word;
@@ -131,7 +131,7 @@ impl Client {
         reason = "the task has the same box, to be small"
     )]
     fn handle_apart(&self, mut bytes: Box<Vec<u8>>, since: Time) {
-        let asked = self.handle_frames(&bytes, since, true);
+        let asked = self.handle_frames(&bytes, since, Most::OneLong);
         let handled = asked.handled;
         self.pass_on(asked, self.shared.clock.time(), true);
         bytes.drain(..handled);

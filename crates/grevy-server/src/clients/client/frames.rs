@@ -1,6 +1,7 @@
 //! Hands a client's frames to its connection, with the tree locked, and passes writes on to the node.
 
 use super::{Client, SLICE, Wire, apart, replies};
+use crate::clients::busy::Handled;
 use crate::clients::shared::Shared;
 use crate::clients::uploads::{self, Upload};
 use crate::stats::Batch;
@@ -59,14 +60,10 @@ impl Client {
 
     /// Lets the connection handle the whole frames at the start of `bytes`. Stops when it accepts
     /// no more, or when others have waited long enough for the tree. Also stops before a frame that
-    /// takes long, unless this is the thread for such frames (`is_apart`), which handles just one.
-    pub(super) fn handle_frames<'b>(
-        &self,
-        bytes: &'b [u8],
-        now: Time,
-        is_apart: bool,
-    ) -> Asked<'b> {
+    /// takes long, unless this is the thread for such frames.
+    pub(super) fn handle_frames<'b>(&self, bytes: &'b [u8], now: Time, most: Most) -> Asked<'b> {
         let shared = &*self.shared;
+        let is_apart = most == Most::OneLong;
         // Locks are taken in this order: node, tree, connection, watches.
         let (tree, waited) = match shared.tree.try_glance() {
             Some(tree) if !is_apart => (tree, Duration::ZERO),
@@ -95,20 +92,20 @@ impl Client {
                 config: &shared.node_config,
             },
             bytes,
-            is_apart,
+            most,
             asked: Asked::default(),
             pieces: Pieces::new(now),
         };
         frames.handle_all();
         frames.finish(before.replies, waited);
-        let asked = frames.asked;
-        let output = wire.conn.output().len().saturating_sub(output_before);
+        let mut asked = frames.asked;
+        asked.answered = wire.conn.output().len().saturating_sub(output_before);
         let batch = Batch::Received {
             bytes: asked.handled,
         };
         shared
             .stats
-            .count(batch, &before, wire.conn.stats(), output);
+            .count(batch, &before, wire.conn.stats(), asked.answered);
         asked
     }
 
@@ -154,19 +151,34 @@ impl Client {
     }
 }
 
+/// The most that is handled at once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Most {
+    /// Short frames with short answers until the clock is first read, for a connection [on trial](crate::clients::busy).
+    Few,
+    /// The frames of one [`SLICE`].
+    Slice,
+    /// One frame, on the thread for long requests.
+    OneLong,
+}
+
 /// Frames that arrived together, while they are handled.
 struct Frames<'a, 'b> {
     client: &'a Client,
     wire: &'a mut Wire,
     view: View<'a, WatchLock>,
     bytes: &'b [u8],
-    /// Whether this is the thread for long requests.
-    is_apart: bool,
+    most: Most,
     asked: Asked<'b>,
     pieces: Pieces,
 }
 
 impl<'b> Frames<'_, 'b> {
+    /// Whether this is the thread for long requests.
+    fn is_apart(&self) -> bool {
+        self.most == Most::OneLong
+    }
+
     fn handle_all(&mut self) {
         let shared = &*self.client.shared;
         let mut operations = shared.stats.operations();
@@ -197,7 +209,7 @@ impl<'b> Frames<'_, 'b> {
             }
             operations.count(number);
             let answered = self.wire.conn.output().len();
-            let goes_on = self.handle(frame) && !self.is_apart;
+            let goes_on = self.handle(frame) && !self.is_apart();
             if !goes_on || shared.backlog.is_short() && self.wire.has_large_output() {
                 break;
             }
@@ -209,7 +221,7 @@ impl<'b> Frames<'_, 'b> {
                 unmeasured = 0;
                 let time = shared.clock.time();
                 self.pieces.end(time);
-                if time - self.view.now > SLICE {
+                if self.most == Most::Few || time - self.view.now > SLICE {
                     break;
                 }
             }
@@ -234,6 +246,17 @@ impl<'b> Frames<'_, 'b> {
     /// Returns the needs of a request that cannot be handled here and now. Lets a request that waits
     /// for memory join its line.
     fn obstacle(&mut self, op: OpCode, frame: &[u8]) -> Option<Next> {
+        if self.most == Most::Few {
+            let request = Handled {
+                bytes: PREFIX + frame.len(),
+                submitted: 0,
+                answered: answer_len(op, frame, &self.wire.conn, self.view),
+            };
+            if !request.fits_trial() {
+                self.asked.too_large = Some(request);
+                return Some(Next::Ready);
+            }
+        }
         let client = self.client;
         let events = self.wire.conn.last_events_weight();
         let weight = || {
@@ -244,7 +267,7 @@ impl<'b> Frames<'_, 'b> {
         // Each request that waits behind others takes up memory, even if its answer is short.
         let waits = self.wire.conn.outstanding() > 0 && frame.len() > TINY;
         if is_submitted(op) {
-            if !self.is_apart && client.joins_line(self.wire, weight()) {
+            if !self.is_apart() && client.joins_line(self.wire, weight()) {
                 return Some(Next::Ready);
             }
         } else if (waits || op.shows_znodes())
@@ -254,7 +277,7 @@ impl<'b> Frames<'_, 'b> {
         {
             return Some(Next::Ready);
         }
-        if self.is_apart || !apart::takes_long(op, frame, &self.wire.conn, self.view) {
+        if self.is_apart() || !apart::takes_long(op, frame, &self.wire.conn, self.view) {
             return None;
         }
         let is_write = op.is_change() || op == OpCode::CloseSession;
@@ -383,6 +406,10 @@ impl Pieces {
 pub(super) struct Asked<'b> {
     /// Bytes that were handled, including length fields.
     pub(super) handled: usize,
+    /// Bytes of the answers that were made at once.
+    pub(super) answered: usize,
+    /// The next request, if that is too much for a connection on trial.
+    pub(super) too_large: Option<Handled>,
     pub(super) requests: Vec<Request<'b>>,
     /// The handshake.
     connect: Option<Connect>,

@@ -8,7 +8,7 @@ use grevy_node::Time;
 use std::sync::atomic::Ordering;
 
 /// A socket in which this many bytes wait may take no more.
-const CLOGGED: u64 = 16 << 10;
+const CLOGGED: usize = 16 << 10;
 
 impl Client {
     /// The time at which the client's last frame was handled. A long one may be handled right now.
@@ -20,7 +20,7 @@ impl Client {
     /// When the client was last heard. Does not wait for requests to be handled: if bytes have
     /// arrived in the socket since the last call, the client is heard now.
     pub fn heard(&self) -> Time {
-        let unreceived = rustix::io::ioctl_fionread(&self.socket).unwrap_or(0);
+        let unreceived = self.unreceived();
         let Some(mut wire) = self.wire_soon() else {
             return self.shared.clock.time();
         };

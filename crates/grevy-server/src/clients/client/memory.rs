@@ -208,7 +208,6 @@ impl Client {
     /// Whether the client has sent something that the server has not received and counted yet.
     fn has_unreceived(&self) -> bool {
         // Asks the socket first: the task may empty it at any moment.
-        rustix::io::ioctl_fionread(&self.socket).is_ok_and(|bytes| bytes > 0)
-            || self.is_receiving.load(Ordering::Acquire)
+        self.unreceived() > 0 || self.is_receiving.load(Ordering::Acquire)
     }
 }

@@ -1,8 +1,8 @@
 //! The task of a connection: receives bytes, has frames handled, and sends replies.
 
-use super::frames::{CONNECT_LIMIT, Next, long_write, takes_frames};
+use super::frames::{CONNECT_LIMIT, Most, Next, long_write, takes_frames};
 use super::{Client, Protocol, Sent, Wire, replies};
-use crate::clients::busy::Busyness;
+use crate::clients::busy::{Busyness, Handled, REST, TRIAL};
 use crate::clients::rush;
 use crate::clients::shared::Shared;
 use crate::clients::word::{Parsed, Word};
@@ -131,6 +131,8 @@ impl Serve {
         if client.aborted.load(Ordering::Relaxed) {
             return Poll::Ready(Ok(()));
         }
+        self.busyness
+            .forget_if(|| self.unhandled.is_none() && client.is_idle_for(REST));
         let turn = self.busyness.poll_turn(client.id, cx);
         client
             .awaits_turn
@@ -172,6 +174,9 @@ impl Serve {
             if self.client.is_paused() {
                 return Poll::Pending;
             }
+            if self.busyness.has_outgrown_trial() {
+                return give_way(cx);
+            }
             // A connection that was not receptive stays parked. A second look could miss the frames that wait.
             let has_frames = self.unhandled.is_some();
             let handles = has_frames && self.is_receptive();
@@ -198,6 +203,7 @@ impl Serve {
                 // Nobody would wake a connection that has just decided to close, or that has got the
                 // answers for which its next request waits.
                 if handled > 0
+                    || self.busyness.has_outgrown_trial()
                     || self.client.wire().conn.closing().is_some()
                     || self.next == Next::Later && self.is_receptive()
                 {
@@ -326,6 +332,10 @@ impl Serve {
     /// Receives once, and handles what came.
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         READ.with_borrow_mut(|buffer| {
+            let buffer = match self.busyness.is_on_trial() {
+                true => &mut buffer[..TRIAL],
+                false => buffer,
+            };
             let received = ready!(self.client.poll_receive(cx, buffer))?;
             self.busyness.transferred(received);
             let bytes = &buffer[..received];
@@ -389,13 +399,27 @@ impl Serve {
             }
         }
         outbox::pass();
-        let asked = self.client.handle_frames(bytes, now, false);
-        let handled = asked.handled;
+        let most = match self.busyness.is_on_trial() {
+            true => Most::Few,
+            false => Most::Slice,
+        };
+        let asked = self.client.handle_frames(bytes, now, most);
+        let handled = Handled {
+            bytes: asked.handled,
+            submitted: asked.requests.len(),
+            answered: asked.answered,
+        };
         self.next = asked.next;
-        self.busyness.handled(handled, asked.requests.len());
+        self.busyness.handled(handled);
+        let left = bytes.len() - handled.bytes;
+        if most == Most::Few && (left > 0 || bytes.len() >= TRIAL) {
+            let more = left + self.client.unreceived();
+            let sample = asked.too_large.unwrap_or(handled);
+            self.busyness.outgrow_trial(sample, more);
+        }
         rush::note(self.client.id, now, !asked.requests.is_empty());
         self.client.pass_on(asked, now, false);
-        Ok(handled)
+        Ok(handled.bytes)
     }
 
     /// Whether a ZooKeeper client may begin with these bytes. If not, logs advice for the operator,
