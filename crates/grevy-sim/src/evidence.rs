@@ -56,8 +56,9 @@ pub struct Ledger {
     pub holders: BTreeMap<i64, BTreeSet<usize>>,
     /// The leader of each epoch, and that server's run.
     pub leaders: BTreeMap<u32, (usize, u32)>,
-    /// Requests that servers have forwarded: the receiver, the session and the request's number.
-    pub forwarded: BTreeSet<(usize, i64, i32)>,
+    /// Requests that servers have forwarded: the sender's run and epoch, the session and the request's number.
+    /// Each has the value of [`History::reached`](crate::history::History::reached) when it was first sent.
+    pub forwarded: BTreeMap<(u32, u32, i64, i32), u64>,
     /// Whether emptied servers may begin a history of their own now, as long as it has no transaction.
     pub may_begin_anew: bool,
     /// Acknowledgements to each server since it last began to lead.

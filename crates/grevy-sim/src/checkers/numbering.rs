@@ -97,7 +97,6 @@ fn attribute(history: &History, entries: &mut [LoggedTxn]) {
     for entry in entries.iter_mut().filter(|entry| entry.cxid != 0) {
         let proposed = history.ledger.reached.get(&entry.zxid);
         let proposed = proposed.copied().unwrap_or(u64::MAX);
-        let origin = only_origin(history, entry);
         let candidates = requests.get_mut(&(entry.session, entry.cxid));
         let free = candidates.into_iter().flatten().filter(|a| !a.is_taken);
         // If several are equally likely, take the newest connection: the session is probably there.
@@ -105,7 +104,9 @@ fn attribute(history: &History, entries: &mut [LoggedTxn]) {
             is_named: asked.reply == Some(entry.zxid),
             fits: fits(asked.operation, &entry.change),
             is_heard: asked.heard.is_some_and(|heard| heard.number <= proposed),
-            is_delivered: origin.is_none() || origin == asked.heard.map(|heard| heard.incarnation),
+            is_delivered: asked
+                .heard
+                .is_some_and(|heard| is_origin(history, entry, heard.incarnation)),
             is_current: asked.replaced.is_none_or(|number| number > proposed),
             is_open: asked.reply.is_none(),
             is_next: settled[asked.place.0][..asked.place.1].iter().all(|&is| is),
@@ -125,14 +126,15 @@ fn attribute(history: &History, entries: &mut [LoggedTxn]) {
     }
 }
 
-/// Returns the run of the leader that proposed a transaction, if no server has forwarded such a request to that leader.
-fn only_origin(history: &History, entry: &LoggedTxn) -> Option<u32> {
-    let ledger = &history.ledger;
-    let (leader, run) = ledger.leaders.get(&Zxid(entry.zxid).epoch().0)?;
-    let is_forwarded = ledger
+/// Whether this run of a server has proposed a transaction, or forwarded such a request before in the same epoch.
+fn is_origin(history: &History, entry: &LoggedTxn, run: u32) -> bool {
+    let (ledger, epoch) = (&history.ledger, Zxid(entry.zxid).epoch().0);
+    let leader = ledger.leaders.get(&epoch);
+    let forwarded = ledger
         .forwarded
-        .contains(&(*leader, entry.session, entry.cxid));
-    (!is_forwarded).then_some(*run)
+        .get(&(run, epoch, entry.session, entry.cxid));
+    let proposed = ledger.reached.get(&entry.zxid).unwrap_or(&u64::MAX);
+    leader.is_none_or(|(_, leading)| *leading == run) || forwarded.is_some_and(|at| at <= proposed)
 }
 
 type Requests<'a> = BTreeMap<(i64, i32), Vec<Asked<'a>>>;
@@ -378,13 +380,12 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_s_own_request_wins_unless_another_was_forwarded() {
-        for (is_forwarded, expected) in [(false, 0), (true, 1)] {
+    fn the_leader_s_own_request_wins_unless_another_was_forwarded_before_in_its_epoch() {
+        for (epoch, at, expected) in [(0, 5, 1), (9, 5, 0), (0, 6, 0)] {
             let mut history = History::new(&Options::alone(1));
             history.ledger.leaders.insert(0, (3, 1));
-            if is_forwarded {
-                history.ledger.forwarded.insert((3, SESSION, 1));
-            }
+            history.ledger.reached.insert(1, 5);
+            history.ledger.forwarded.insert((2, epoch, SESSION, 1), at);
             let both = [0, 1].map(|number| connection(number, &["/a"], &[]));
             assert_eq!(
                 attributed_in(history, both.into(), &[(1, "/a")]),

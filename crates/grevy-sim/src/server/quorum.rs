@@ -163,8 +163,10 @@ impl Server {
         }
         acks::sends(ctx, self.index, link_of(link), leads, packet);
         if let Packet::Request(request) = packet {
-            let forwarded = (other, request.session.0, request.cxid.0);
-            ctx.history.ledger.forwarded.insert(forwarded);
+            let epoch = run.node.peer().epoch().0;
+            let forwarded = (self.incarnation, epoch, request.session.0, request.cxid.0);
+            let first = ctx.history.ledger.forwarded.entry(forwarded);
+            first.or_insert(ctx.history.reached);
         }
         if let Packet::Revalidated {
             session,
