@@ -15,7 +15,7 @@ use grevy_node::ClientId;
 use hashbrown::HashSet;
 use std::cell::RefCell;
 use std::task::{Context, Poll, Waker};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Bytes of requests that are handled in a unit of work.
 const HANDLED: usize = 64;
@@ -30,6 +30,12 @@ const BUSY: usize = 64;
 /// Work for busy connections after which the worker looks for new requests. No turn counts for more, so that no
 /// connection waits for many turns of each other one.
 const ROUND: usize = 1024;
+/// Work for a step of a TLS handshake.
+const HANDSHAKE: usize = ROUND / 2;
+/// Work for one step of cleaning up after a connection.
+const CLEANING: usize = 2 * BUSY;
+/// Time after which each turn of cleaning up has one more step. Else new connections could leave more than gets done.
+const URGENCY: Duration = Duration::from_millis(500);
 /// Most bytes that a connection on trial receives at once.
 pub const TRIAL: usize = BUSY * HANDLED;
 /// Longest answer that a connection on trial gets, in bytes.
@@ -126,6 +132,20 @@ pub async fn keep_serving() {
     }
 }
 
+/// Cleans up after a closed connection, in that connection's turns. `step` returns whether more is left.
+pub async fn clean_up(id: ClientId, mut step: impl FnMut() -> bool) {
+    let since = Instant::now();
+    loop {
+        let mut busyness = Busyness::default();
+        busyness.add(CLEANING);
+        std::future::poll_fn(|cx| busyness.poll_turn(id, cx)).await;
+        let further = since.elapsed().div_duration_f32(URGENCY) as usize;
+        if !(0..=further).all(|_| step()) {
+            return;
+        }
+    }
+}
+
 /// The reason why a connection has its present turn, or has none.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum Standing {
@@ -218,6 +238,20 @@ impl Busyness {
         self.add(sample.work_for(more).max(BUSY));
     }
 
+    /// Counts a step of a TLS handshake, which tells nothing about later turns. Returns `false` if the step has to
+    /// wait in line.
+    pub fn may_shake_hands(&mut self) -> bool {
+        match self.standing {
+            Standing::OnTrial => {
+                self.standing = Standing::Outgrown;
+                self.add(HANDSHAKE);
+            }
+            Standing::Quiet => BUSY_LINE.with_borrow_mut(|busy| busy.was_busy(HANDSHAKE)),
+            _ => {}
+        }
+        !self.has_outgrown_trial()
+    }
+
     /// Whether the present turn has to end.
     pub fn has_outgrown_trial(self) -> bool {
         self.standing == Standing::Outgrown
@@ -294,6 +328,32 @@ mod tests {
             let turn = busyness.poll_turn(ClientId(100), &cx);
             assert_eq!(turn.is_ready(), has_rested);
         }
+    }
+
+    #[tokio::test]
+    async fn handshakes_that_come_together_wait_in_line() {
+        let cx = Context::from_waker(Waker::noop());
+        let at_once = (0..100).filter(|id| {
+            let mut busyness = Busyness::default();
+            busyness.poll_turn(ClientId(*id), &cx).is_ready() && busyness.may_shake_hands()
+        });
+        assert_eq!(at_once.count(), ROUND / HANDSHAKE);
+    }
+
+    #[tokio::test]
+    async fn a_quiet_connection_does_not_wait_for_the_cleaning_up_after_many_others() {
+        tokio::spawn(keep_serving());
+        let steps = Arc::new(AtomicUsize::new(0));
+        for (id, steps) in (0..200).zip(std::iter::repeat(steps.clone())) {
+            let mut left = 0..15;
+            tokio::spawn(clean_up(ClientId(id), move || {
+                steps.fetch_add(1, Relaxed);
+                left.next().is_some()
+            }));
+        }
+        until(&crowd(200..201, 30), 10).await;
+        assert!(steps.load(Relaxed) < 200);
+        until(&steps, 200 * 16).await;
     }
 
     #[test]

@@ -9,7 +9,7 @@ use super::farewells::Farewells;
 use super::left_flags::LeftFlags;
 use super::map::ClientMap;
 use super::refusals::Refusals;
-use super::{Answers, Requests};
+use super::{Answers, Requests, busy};
 use crate::audit::AuditLog;
 use crate::clock::Clock;
 use crate::config::Config;
@@ -18,11 +18,12 @@ use crate::metrics::{Counter, ServerMetrics};
 use crate::stats::Stats;
 use crate::tree_lock::TreeLock;
 use crate::watch_lock::WatchLock;
-use grevy_node::{CloseReason, NodeConfig, Watches as _};
+use grevy_node::{ClientId, CloseReason, NodeConfig, Watches as _};
 use grevy_tls::Tls;
 use grevy_tree::watch::WatcherId;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
+use tokio::runtime::Handle;
 
 /// The state that the threads which serve clients share. They touch nothing else.
 pub struct Shared {
@@ -89,7 +90,7 @@ impl Shared {
         self.parting.load(Ordering::SeqCst)
     }
 
-    /// Removes the watches of a connection that has ended. Another thread removes very many.
+    /// Removes the watches of a connection that has ended. Many take turns with the worker's other connections.
     fn forget_watches(&self, watcher: WatcherId) {
         let leaving = {
             let _tree = self.tree.glance();
@@ -104,12 +105,11 @@ impl Shared {
             let _tree = tree.glance();
             watches.with(|table| table.forget_some(&mut leaving))
         };
-        match takes_long {
-            true => {
-                let work = Box::new(move || while forget_some() {});
-                self.node.do_apart(work, false);
+        match Handle::try_current() {
+            Ok(worker) if takes_long => {
+                worker.spawn(busy::clean_up(ClientId(watcher.0), forget_some));
             }
-            false => while forget_some() {},
+            _ => while forget_some() {},
         }
     }
 

@@ -20,9 +20,9 @@ pub struct Leaving {
 }
 
 impl Leaving {
-    /// Whether removing all of them takes long.
+    /// Whether removing all of them takes so long that others notice, if many clients leave at the same time.
     pub fn takes_long(&self) -> bool {
-        self.left > 16 * AT_ONCE
+        self.left > AT_ONCE / 8
     }
 }
 

@@ -331,6 +331,12 @@ impl Serve {
 
     /// Receives once, and handles what came.
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.state == State::Fresh
+            && self.client.has_handshake_to_do()
+            && !self.busyness.may_shake_hands()
+        {
+            return Poll::Ready(Ok(()));
+        }
         READ.with_borrow_mut(|buffer| {
             let buffer = match self.busyness.is_on_trial() {
                 true => &mut buffer[..TRIAL],

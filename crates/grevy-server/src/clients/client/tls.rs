@@ -221,6 +221,14 @@ impl Serve {
 }
 
 impl Client {
+    /// Whether bytes wait in the socket that may belong to a TLS handshake.
+    pub(super) fn has_handshake_to_do(&self) -> bool {
+        let is_done = |session: &Session| !session.connection.is_handshaking();
+        self.protocol != Protocol::Plain
+            && !self.wire().tls.as_deref().is_some_and(is_done)
+            && self.unreceived() > 0
+    }
+
     fn tell_missing_tls(&self) {
         let peer = self.peer;
         self.shared.refusals.tell(
