@@ -444,7 +444,7 @@ impl Connection {
                     None => (None, op, reader.rest().into()),
                 };
                 let ids = auth::len(&self.ids);
-                let events = self.writing.submit(op, reader.rest(), view.watches);
+                let events = self.note_write(op, reader.rest(), view);
                 self.unanswered.submit(Submitted {
                     xid: header.xid,
                     op,

@@ -2,10 +2,11 @@
 //! only copied. Parts of a multi, entries of an access control list and paths are looked at one by one.
 
 use crate::request::{Request, named_path};
+use alloc::string::String;
 use grevy_proto::dialect::{Part, decode_parts};
 use grevy_proto::multi::{MultiOp, MultiOps};
 use grevy_proto::txn::TxnHeader;
-use grevy_proto::{Decode as _, OpCode, Reader};
+use grevy_proto::{Decode as _, OpCode, Reader, SessionId};
 use grevy_tree::{ChangeKind, Tree, WatchTable};
 
 /// A write takes long from this effort on.
@@ -26,6 +27,8 @@ const WRITE: usize = 6 << 10;
 const EVENT: usize = 1000;
 /// Most weight for the events of one write.
 const MOST_EVENTS: u32 = 32 << 20;
+/// Number of a session's ephemeral znodes by which the events of all are estimated.
+const SAMPLE: usize = 8;
 /// Bytes of a transaction's header.
 const HEADER: usize = 32;
 
@@ -70,6 +73,17 @@ pub(crate) fn of_events(op: OpCode, record: &[u8], watches: &WatchTable) -> u32 
         _ => 0,
     };
     u32::try_from(weight).map_or(MOST_EVENTS, |weight| weight.min(MOST_EVENTS))
+}
+
+/// Returns the [`weight`] of deleting a session's ephemeral znodes, with their events for persistent and recursive
+/// watches. Very many znodes weigh no more than a write that is not long, because they take turns.
+pub(crate) fn of_end(session: SessionId, tree: &Tree, watches: &WatchTable) -> usize {
+    let znodes = tree.ephemerals_count_of(session);
+    let of_deletion =
+        |path: String| watches.lasting_for(ChangeKind::Deleted, &path) * (EVENT + path.len());
+    let sample: usize = tree.ephemerals(session).take(SAMPLE).map(of_deletion).sum();
+    let events = (sample / znodes.clamp(1, SAMPLE)).saturating_mul(znodes);
+    (BYTE + PART) * LONG.min(znodes * UNNAMED) + events.min(MOST_EVENTS as usize)
 }
 
 /// Returns the [`weight`] of a log entry by the time that it takes, even if it is long.

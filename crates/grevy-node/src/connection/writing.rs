@@ -1,14 +1,14 @@
 //! A connection as the cause of watch events: the weight of these events, and the wait for
 //! [slow watchers](crate::slow_watchers).
 
-use super::Connection;
+use super::{Connection, View};
 use crate::effort;
 use crate::watches::Watches;
 use grevy_proto::OpCode;
 
 /// With fewer persistent and recursive watches at a server, events add little to the time of a write.
 const FEW_WATCHES: usize = 8;
-/// Number of single writes that do not lock the watches after a write has found few.
+/// Number of single writes behind unanswered ones that do not lock the watches after a write has found few.
 const SKIPPED: u8 = 15;
 
 /// The state of a writer.
@@ -23,33 +23,56 @@ pub(super) struct Writing {
 }
 
 impl Writing {
-    /// Notes a request that goes to the node. Returns the weight of the events that the request will cause here.
-    #[inline]
-    pub(super) fn submit(&mut self, op: OpCode, record: &[u8], watches: &impl Watches) -> usize {
-        if !op.is_change() {
-            return 0;
-        }
-        if let Some(allowed) = &mut self.allowed {
-            *allowed = allowed.saturating_sub(1);
-        }
-        if self.skips > 0 && op != OpCode::Multi {
-            self.skips -= 1;
-            return 0;
-        }
-        let weight = watches.with(|table| {
-            (table.lasting_count() >= FEW_WATCHES).then(|| effort::of_events(op, record, table))
-        });
-        self.skips = weight.map_or(SKIPPED, |_| 0);
-        self.last_weight = weight.unwrap_or(0);
-        self.last_weight as usize
-    }
-
     pub(super) fn is_held(&self) -> bool {
         self.allowed == Some(0)
     }
 }
 
 impl Connection {
+    /// Notes a request that goes to the node. Returns its [unnamed weight](Connection::unnamed_weight).
+    #[inline]
+    pub(super) fn note_write<W: Watches>(
+        &mut self,
+        op: OpCode,
+        record: &[u8],
+        view: View<'_, W>,
+    ) -> usize {
+        if !op.is_change() {
+            return self.unnamed_weight(op, record, view);
+        }
+        let writing = &mut self.writing;
+        if let Some(allowed) = &mut writing.allowed {
+            *allowed = allowed.saturating_sub(1);
+        }
+        // Watches may have come since a write that is answered already.
+        if writing.skips > 0 && op != OpCode::Multi && !self.unanswered.is_empty() {
+            writing.skips -= 1;
+            return 0;
+        }
+        let weight = events_weight(op, record, view.watches);
+        writing.skips = weight.map_or(SKIPPED, |_| 0);
+        writing.last_weight = weight.unwrap_or(0);
+        writing.last_weight as usize
+    }
+
+    /// The [weight](effort::weight) of what a request causes at this server without naming it: events, and the
+    /// deletions at the end of a session.
+    pub fn unnamed_weight<W: Watches>(
+        &self,
+        op: OpCode,
+        record: &[u8],
+        view: View<'_, W>,
+    ) -> usize {
+        match op {
+            OpCode::CloseSession => {
+                let of_end = |table: &mut _| effort::of_end(self.session, view.tree, table);
+                view.watches.with(of_end)
+            }
+            _ if op.is_change() => events_weight(op, record, view.watches).unwrap_or(0) as usize,
+            _ => 0,
+        }
+    }
+
     /// The [weight](effort::weight) of the events that the client's last write causes at this server. Its next write
     /// is likely to cause as many.
     pub fn last_events_weight(&self) -> usize {
@@ -65,4 +88,11 @@ impl Connection {
     pub(crate) fn release(&mut self) {
         self.writing.allowed = None;
     }
+}
+
+/// Returns the weight of a write's events; `None` if the server has few watches.
+fn events_weight(op: OpCode, record: &[u8], watches: &impl Watches) -> Option<u32> {
+    watches.with(|table| {
+        (table.lasting_count() >= FEW_WATCHES).then(|| effort::of_events(op, record, table))
+    })
 }

@@ -262,7 +262,7 @@ impl Busyness {
         self.add(handled.work());
     }
 
-    /// Counts so many bytes that were sent or received.
+    /// Counts so many bytes that were sent or received, or other work that takes as long.
     pub fn transferred(&mut self, bytes: usize) {
         self.add(bytes.div_ceil(TRANSFERRED));
     }

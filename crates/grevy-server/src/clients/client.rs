@@ -6,6 +6,7 @@
 //! leaves that to the connection's thread.
 
 mod apart;
+mod cost;
 mod frames;
 mod hearing;
 mod memory;

@@ -74,6 +74,16 @@ impl Client {
 
     /// Creates children in one go, without waiting for each.
     pub fn create_all(&mut self, parent: &str, names: impl Iterator<Item = String>) {
+        self.create_all_with(parent, names, 0);
+    }
+
+    /// Like [`Client::create_all`]; ephemeral with 1 for `flags`.
+    pub fn create_all_with(
+        &mut self,
+        parent: &str,
+        names: impl Iterator<Item = String>,
+        flags: i32,
+    ) {
         let mut frames = Vec::new();
         let mut last = self.xid;
         for name in names {
@@ -81,7 +91,7 @@ impl Client {
                 path: format!("{parent}/{name}").into(),
                 data: Some(b""),
                 acl: vec![everybody()],
-                flags: 0,
+                flags,
             };
             last += 1;
             let frame = request_frame(Xid(last), OpCode::Create, |out| create.encode(out));

@@ -114,6 +114,59 @@ fn long_multis_wait_while_many_are_under_way() {
     check_intake("intake-multi", false, &multi, 34);
 }
 
+/// Otherwise, others would wait for all events when the members of a large group write together.
+#[test]
+fn single_writes_with_many_events_wait_while_many_are_under_way() {
+    let path = format!("/{}", "g".repeat(999));
+    let waiting = waiting_for("intake-events", &Client::set_frame(&path, b""), |server| {
+        let mut clients: Vec<_> = (0..150).map(|_| Client::connect(server.address)).collect();
+        clients[0].create(&path, b"", 0);
+        for client in &mut clients {
+            // The first of these writes find few watches.
+            client.set("/", b"");
+            client.watch_on(&path);
+        }
+        clients
+    });
+    // Each write weighs 322,000 bytes, and 105 exceed 32 MiB.
+    assert_eq!(waiting, 150 - 105);
+}
+
+#[test]
+fn ends_of_sessions_with_many_znodes_wait_while_many_are_under_way() {
+    let close = request_frame(Xid(1), OpCode::CloseSession, |_| {});
+    let waiting = waiting_for("intake-ends", &close, |server| {
+        let owner = |number| {
+            let mut client = Client::connect(server.address);
+            client.create_all_with("", (0..1000).map(|name| format!("{number}-{name}")), 1);
+            client
+        };
+        (0..16).map(owner).collect()
+    });
+    assert_eq!(waiting, 2);
+}
+
+/// Has each client send a request while the disk hangs. Returns how many waited in line, once all have answers.
+fn waiting_for(name: &str, request: &[u8], clients: impl Fn(&TestServer) -> Vec<Client>) -> usize {
+    let (server, gate) = TestServer::gated(name, "maxClientCnxns=0\n");
+    let mut clients = clients(&server);
+    gate.set(true);
+    let intake = &server.parts.serving.clients.intake;
+    intake.synced(std::time::Duration::ZERO);
+    for (sent, client) in (1..).zip(&mut clients) {
+        client.stream.write_all(request).expect("it is taken");
+        let line = format!("Outstanding: {sent}\n");
+        server.wait_until(|| server.word(b"srvr").contains(&line), "it is counted");
+    }
+    let waiting = intake.waiting();
+    gate.set(false);
+    for client in &mut clients {
+        // Events come first.
+        while client.receive().starts_with(&(-1_i32).to_be_bytes()) {}
+    }
+    waiting
+}
+
 /// Has 40 clients make a write each, while the disk hangs. There is `room` for so many. `at_once`: all that do not
 /// wait in line are decided at once.
 fn check_intake(name: &str, at_once: bool, write: &[u8], room: usize) {

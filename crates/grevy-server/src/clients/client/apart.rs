@@ -1,7 +1,8 @@
 //! Requests that take long. The worker hands them over to another thread, and serves its other
 //! connections meanwhile. The connection itself is served again afterwards.
 
-use super::frames::{HEADER, Most, answer_len};
+use super::cost::answer_len;
+use super::frames::{HEADER, Most};
 use super::serve::State;
 use super::{Client, Sent, Serve};
 use crate::clients::word::Word;

@@ -1,5 +1,6 @@
 //! Hands a client's frames to its connection, with the tree locked, and passes writes on to the node.
 
+use super::cost::{self, answer_len, searches};
 use super::{Client, SLICE, Wire, apart, replies};
 use crate::clients::busy::Handled;
 use crate::clients::shared::Shared;
@@ -12,20 +13,22 @@ use grevy_node::connection::{CloseReason, Connect, is_submitted};
 use grevy_node::dialect::SpokenDialect;
 use grevy_node::missed::Ask;
 use grevy_node::read_ahead::ReadAhead;
-use grevy_node::{Action, Connection, Request, Time, View, effort};
-use grevy_proto::{OpCode, Reader, SessionId};
+use grevy_node::{Action, Connection, Request, Time, View};
+use grevy_proto::{OpCode, SessionId};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Longest frame before the handshake, in bytes.
 pub(super) const CONNECT_LIMIT: usize = 16 << 10;
 /// Bytes in a frame's length field.
-const PREFIX: usize = 4;
+pub(super) const PREFIX: usize = 4;
 /// Bytes of a request's number and operation.
 pub(super) const HEADER: usize = 8;
 /// The clock is read after this many bytes of requests and answers, or after [`MANY`] frames.
 const LONG: usize = 4096;
 const MANY: usize = 16;
+/// Most requests that a connection on trial passes on to the node.
+const FEW_WRITES: usize = 4;
 /// Frames of up to this many bytes, such as pings, wait for room only if their answers show znodes.
 const TINY: usize = 64;
 
@@ -82,6 +85,7 @@ impl Client {
         wire.conn.lend_notebook(shared.load.lend());
         let before = *wire.conn.stats();
         let output_before = wire.conn.output().len();
+        let expected_before = wire.conn.bytes_expected();
         let mut frames = Frames {
             client: self,
             wire: &mut wire,
@@ -100,6 +104,7 @@ impl Client {
         frames.finish(before.replies, waited);
         let mut asked = frames.asked;
         asked.answered = wire.conn.output().len().saturating_sub(output_before);
+        asked.hidden += wire.conn.bytes_expected().saturating_sub(expected_before);
         let batch = Batch::Received {
             bytes: asked.handled,
         };
@@ -208,9 +213,12 @@ impl<'b> Frames<'_, 'b> {
                 break;
             }
             operations.count(number);
+            let searched = |op| cost::searched(op, frame, &self.wire.conn, self.view);
+            self.asked.hidden += op.map_or(0, searched);
             let answered = self.wire.conn.output().len();
             let goes_on = self.handle(frame) && !self.is_apart();
-            if !goes_on || shared.backlog.is_short() && self.wire.has_large_output() {
+            let is_enough = self.most == Most::Few && self.asked.requests.len() >= FEW_WRITES;
+            if !goes_on || is_enough || shared.backlog.is_short() && self.wire.has_large_output() {
                 break;
             }
             let answer = self.wire.conn.output().len().saturating_sub(answered);
@@ -247,27 +255,17 @@ impl<'b> Frames<'_, 'b> {
     /// for memory join its line.
     fn obstacle(&mut self, op: OpCode, frame: &[u8]) -> Option<Next> {
         if self.most == Most::Few {
-            let request = Handled {
-                bytes: PREFIX + frame.len(),
-                submitted: 0,
-                answered: answer_len(op, frame, &self.wire.conn, self.view),
-            };
+            let request = cost::forecast(op, frame, &self.wire.conn, self.view);
             if !request.fits_trial() {
                 self.asked.too_large = Some(request);
                 return Some(Next::Ready);
             }
         }
         let client = self.client;
-        let events = self.wire.conn.last_events_weight();
-        let weight = || {
-            let record = frame.get(HEADER..).unwrap_or_default();
-            let intake = &client.shared.clients.intake;
-            intake.weigh(effort::weight(op, record, 0) + events, record.len())
-        };
         // Each request that waits behind others takes up memory, even if its answer is short.
         let waits = self.wire.conn.outstanding() > 0 && frame.len() > TINY;
         if is_submitted(op) {
-            if !self.is_apart() && client.joins_line(self.wire, weight()) {
+            if !self.is_apart() && client.joins_line(self.wire, self.weigh(op, frame)) {
                 return Some(Next::Ready);
             }
         } else if (waits || op.shows_znodes())
@@ -292,8 +290,13 @@ impl<'b> Frames<'_, 'b> {
         if !is_write {
             return Some(Next::LongRead);
         }
-        client.reserve(self.wire, weight());
+        client.reserve(self.wire, self.weigh(op, frame));
         Some(Next::LongWrite)
+    }
+
+    fn weigh(&self, op: OpCode, frame: &[u8]) -> usize {
+        let intake = &self.client.shared.clients.intake;
+        cost::weight(op, frame, &self.wire.conn, self.view, intake)
     }
 
     /// Hands a frame to the connection. Returns `false` if the frame must come again later.
@@ -408,6 +411,8 @@ pub(super) struct Asked<'b> {
     pub(super) handled: usize,
     /// Bytes of the answers that were made at once.
     pub(super) answered: usize,
+    /// Work that these bytes do not show, in bytes of answers: for searches, and for answers that are made later.
+    pub(super) hidden: usize,
     /// The next request, if that is too much for a connection on trial.
     pub(super) too_large: Option<Handled>,
     pub(super) requests: Vec<Request<'b>>,
@@ -476,23 +481,4 @@ pub(super) fn long_write(bytes: &[u8]) -> Option<Upload> {
 fn operation(frame: &[u8]) -> i32 {
     let number = frame.get(4..HEADER).and_then(|op| op.try_into().ok());
     number.map_or(0, i32::from_be_bytes)
-}
-
-/// The expected length of the answer to a request, in bytes.
-pub(super) fn answer_len<W>(
-    op: OpCode,
-    frame: &[u8],
-    conn: &Connection,
-    view: View<'_, W>,
-) -> usize {
-    let record = Reader::new(frame.get(HEADER..).unwrap_or_default());
-    conn.expected_len(op, record, view)
-}
-
-/// Whether the operation may look at many znodes and tell of few.
-fn searches(op: OpCode) -> bool {
-    matches!(
-        op,
-        OpCode::GetEphemerals | OpCode::FilteredList | OpCode::ListRecursive | OpCode::MultiRead
-    )
 }

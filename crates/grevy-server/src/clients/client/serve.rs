@@ -417,6 +417,7 @@ impl Serve {
         };
         self.next = asked.next;
         self.busyness.handled(handled);
+        self.busyness.transferred(asked.hidden);
         let left = bytes.len() - handled.bytes;
         if most == Most::Few && (left > 0 || bytes.len() >= TRIAL) {
             let more = left + self.client.unreceived();

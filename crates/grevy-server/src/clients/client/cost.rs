@@ -1,0 +1,76 @@
+//! Tells ahead of time how much work and memory a request takes. A short one may cause much of both.
+
+use super::frames::{HEADER, PREFIX};
+use crate::clients::busy::Handled;
+use crate::clients::intake::Intake;
+use grevy_node::{Connection, View, Watches, effort};
+use grevy_proto::{OpCode, Reader};
+
+/// Bytes of an answer that take as long as deciding the deletion of an ephemeral znode.
+const DELETION: usize = 2048;
+
+/// The expected length of the answer to a request, in bytes.
+pub(super) fn answer_len<W>(
+    op: OpCode,
+    frame: &[u8],
+    conn: &Connection,
+    view: View<'_, W>,
+) -> usize {
+    conn.expected_len(op, Reader::new(record(frame)), view)
+}
+
+/// Whether the operation may look at many znodes and tell of few.
+pub(super) fn searches(op: OpCode) -> bool {
+    matches!(
+        op,
+        OpCode::GetEphemerals | OpCode::FilteredList | OpCode::ListRecursive | OpCode::MultiRead
+    )
+}
+
+/// Returns the work for the znodes that a request goes through one by one, in bytes of an answer.
+#[inline]
+pub(super) fn searched<W>(op: OpCode, frame: &[u8], conn: &Connection, view: View<'_, W>) -> usize {
+    let lists = matches!(op, OpCode::GetChildren | OpCode::GetChildren2);
+    match (op, conn.session()) {
+        (OpCode::CloseSession, Some(session)) => view.tree.ephemerals_count_of(session) * DELETION,
+        _ if lists || searches(op) => answer_len(op, frame, conn, view),
+        _ => 0,
+    }
+}
+
+/// Returns a worker's part in a request.
+pub(super) fn forecast<W>(
+    op: OpCode,
+    frame: &[u8],
+    conn: &Connection,
+    view: View<'_, W>,
+) -> Handled {
+    Handled {
+        bytes: PREFIX + frame.len(),
+        submitted: 0,
+        answered: answer_len(op, frame, conn, view).max(searched(op, frame, conn, view)),
+    }
+}
+
+/// Returns the weight of a request for the node. Looks for its events only if it may have to wait in line, and no
+/// write just before it tells of them.
+#[inline]
+pub(super) fn weight<W: Watches>(
+    op: OpCode,
+    frame: &[u8],
+    conn: &Connection,
+    view: View<'_, W>,
+    intake: &Intake,
+) -> usize {
+    let record = record(frame);
+    let is_unlike_last = conn.outstanding() == 0 || op == OpCode::CloseSession;
+    let unnamed = match is_unlike_last && intake.is_full_for(usize::MAX) {
+        true => conn.unnamed_weight(op, record, view),
+        false => conn.last_events_weight(),
+    };
+    intake.weigh(effort::weight(op, record, 0) + unnamed, record.len())
+}
+
+fn record(frame: &[u8]) -> &[u8] {
+    frame.get(HEADER..).unwrap_or_default()
+}
