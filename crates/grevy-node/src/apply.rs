@@ -30,6 +30,8 @@ const WATCHERS: usize = 32;
 const TXN: usize = 4;
 /// Sending this many events, each to another watcher, takes about as long as a change.
 const EVENTS: usize = 2;
+/// Returning this many bytes of data to the system takes about as long as a change.
+const FREED: usize = 2048;
 /// An entry that is longer is decoded without the tree, in bytes.
 const LONG: usize = 64 << 10;
 
@@ -144,13 +146,14 @@ impl Node {
                         txn: &txn,
                         origin,
                     };
+                    let size = access.tree().approximate_data_size();
                     let events = self.apply(now, committed, access, watches, clients);
                     let lists = access.tree().return_lists();
                     self.turns.applied(now.time, &entry);
                     if is_member {
                         self.pace.count(now.time, &header, &entry);
                     }
-                    changes += TXN + len(&txn) + events / EVENTS;
+                    changes += TXN + len(&txn) + events / EVENTS + freeing(size, access.tree());
                     if !self.compare_digest(now, header.zxid, digest, access.tree()) {
                         return;
                     }
@@ -378,10 +381,11 @@ impl Node {
         };
         let applied = loop {
             let tree = access.tree();
+            let size = tree.approximate_data_size();
             if let Some(applied) = tree.apply_slice(header, txn, &mut progress, STEP, &mut note) {
                 break applied;
             }
-            work.set(work.get() + STEP);
+            work.set(work.get() + STEP + freeing(size, tree));
             if work.get() >= SLICE {
                 work.set(0);
                 access.apart(|| ());
@@ -443,6 +447,11 @@ fn decode_apart<'a>(
     })?;
     access.tree().lend_lists(lists);
     Ok(decoded)
+}
+
+/// The work for the data that the tree has lost since it had this size, in changes.
+fn freeing(size: i64, tree: &Tree) -> usize {
+    usize::try_from(size - tree.approximate_data_size()).map_or(0, |bytes| bytes / FREED)
 }
 
 /// The number of parts that a transaction lists.

@@ -10,6 +10,7 @@ mod clients;
 mod events;
 mod last_commit;
 mod long_requests;
+mod patience;
 pub mod peers;
 mod quota_warnings;
 mod storage;

@@ -3,7 +3,13 @@
 use grevy_node::{ClientId, Exclusive};
 use grevy_tree::Tree;
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+/// Number of slices in a row for which readers have waited, from which on more readers are likely behind them.
+const QUEUED: u32 = 4;
+/// Time for these readers between two slices. Otherwise, a worker would serve just one connection there.
+const FOR_READERS: Duration = Duration::from_micros(100);
 
 /// The tree behind a lock that lets others read between two slices of a long transaction.
 pub struct TreeLock {
@@ -12,6 +18,8 @@ pub struct TreeLock {
     half: Mutex<()>,
     /// How many hold the lock for long to read.
     long_readers: AtomicUsize,
+    /// Whether a short reader has had to wait since the last pause in applying.
+    has_waited: AtomicBool,
     /// Connections with a request that needs a whole tree.
     waiting: Mutex<Vec<ClientId>>,
 }
@@ -23,6 +31,7 @@ impl TreeLock {
             tree: RwLock::new(tree),
             half: Mutex::default(),
             long_readers: AtomicUsize::new(0),
+            has_waited: AtomicBool::new(false),
             waiting: Mutex::default(),
         }
     }
@@ -55,6 +64,10 @@ impl TreeLock {
     /// Locks the tree for reading, for a short time only. It may [be half
     /// applied](Tree::is_half_applied).
     pub fn glance(&self) -> RwLockReadGuard<'_, Tree> {
+        if let Some(tree) = self.try_glance() {
+            return tree;
+        }
+        self.has_waited.store(true, Ordering::Relaxed);
         match self.long_readers.load(Ordering::Relaxed) {
             0 => self.tree.read(),
             // Writers have to wait for the long reader anyway.
@@ -90,6 +103,7 @@ impl TreeLock {
         Applying {
             tree: self.tree.write(),
             half: None,
+            waited_for: 0,
             lock: self,
         }
     }
@@ -100,10 +114,21 @@ pub struct Applying<'a> {
     // Unlocked first, so that whoever waits for the other lock finds a whole tree.
     tree: RwLockWriteGuard<'a, Tree>,
     half: Option<MutexGuard<'a, ()>>,
+    /// Number of slices in a row for which a short reader has waited.
+    waited_for: u32,
     lock: &'a TreeLock,
 }
 
 impl Applying<'_> {
+    /// Notes the end of a slice. Returns whether readers queue up.
+    fn are_readers_queued(&mut self) -> bool {
+        self.waited_for = match self.lock.has_waited.swap(false, Ordering::Relaxed) {
+            true => self.waited_for.saturating_add(1),
+            false => 0,
+        };
+        self.waited_for >= QUEUED
+    }
+
     /// Takes the connections that waited for a whole tree, which is there now.
     pub fn take_waiting(&mut self) -> Vec<ClientId> {
         std::mem::take(&mut self.lock.waiting.lock())
@@ -121,7 +146,14 @@ impl Exclusive for Applying<'_> {
             true => {}
             false => self.half = None,
         }
-        RwLockWriteGuard::unlocked_fair(&mut self.tree, work)
+        let are_readers_queued = self.are_readers_queued();
+        RwLockWriteGuard::unlocked_fair(&mut self.tree, || {
+            let result = work();
+            if are_readers_queued {
+                std::thread::sleep(FOR_READERS);
+            }
+            result
+        })
     }
 }
 

@@ -2,7 +2,8 @@
 
 use super::Driver;
 use super::long_requests::Work;
-use super::waiting::{Message, PATIENCE};
+use super::patience::{self, PATIENCE};
+use super::waiting::Message;
 use crate::clients::Requests;
 use crate::storage::log_queue::LogItem;
 use grevy_node::connection::Connect;
@@ -43,11 +44,11 @@ impl Driver {
     /// Passes a message on now, or later if the node is busy. Returns whether the node has the message.
     fn pass_on(&self, message: Message<'_>) -> bool {
         let free = match (&message, self.waiting.is_empty()) {
-            (_, true) => self.node.try_lock_for(PATIENCE),
+            (_, true) => patience::lock(&self.node, PATIENCE),
             // Requests of the same client may wait before it.
             (Message::Closed(..), false) => None,
             // A client whose message waits sends no other, so this message overtakes none of its own.
-            (_, false) => self.node.try_lock_for(PATIENCE / 4),
+            (_, false) => patience::lock(&self.node, PATIENCE / 4),
         };
         match free {
             Some(node) => {

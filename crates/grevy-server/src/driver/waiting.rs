@@ -13,10 +13,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
-/// Longest time for which a worker waits for the node.
-pub const PATIENCE: Duration = Duration::from_millis(2);
 /// Deciding a request that is longer takes long, in bytes.
 const LONG: usize = 64 << 10;
 /// Number of requests after which no further message is passed on in the same call of the node.
