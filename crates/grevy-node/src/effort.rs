@@ -1,12 +1,13 @@
 //! Tells by a write's record whether deciding and applying it takes long. Data costs little, because it is
 //! only copied. Parts of a multi, entries of an access control list and paths are looked at one by one.
 
+use crate::auth;
 use crate::request::{Request, named_path};
 use alloc::string::String;
 use grevy_proto::dialect::{Part, decode_parts};
 use grevy_proto::multi::{MultiOp, MultiOps};
 use grevy_proto::txn::TxnHeader;
-use grevy_proto::{Decode as _, OpCode, Reader, SessionId};
+use grevy_proto::{Decode as _, Id, OpCode, Reader, SessionId};
 use grevy_tree::{ChangeKind, Tree, WatchTable};
 
 /// A write takes long from this effort on.
@@ -29,6 +30,12 @@ const EVENT: usize = 1000;
 const MOST_EVENTS: u32 = 32 << 20;
 /// Number of a session's ephemeral znodes by which the events of all are estimated.
 const SAMPLE: usize = 8;
+/// The scheme `auth` in an entry of an access control list, with its length.
+const AUTH: &[u8] = b"\0\0\0\x04auth";
+/// Bytes of an entry of an access control list, without its identity.
+const ENTRY: usize = 12;
+/// Identities of fewer bytes add little to a list: an address, and two or three logins.
+const FEW_LOGINS: usize = 256;
 /// Bytes of a transaction's header.
 const HEADER: usize = 32;
 
@@ -113,6 +120,28 @@ pub fn of_record(op: OpCode, record: &[u8]) -> usize {
     }
 }
 
+/// Returns the effort that a write has beyond [its record's](of_record), because each entry with the scheme `auth`
+/// stands for all of the client's identities. Long writes are not searched.
+#[inline]
+pub fn of_logins(op: OpCode, record: &[u8], ids: &[Id]) -> usize {
+    let each = ids.len() * ENTRY + auth::len(ids);
+    if each < FEW_LOGINS || op == OpCode::CloseSession {
+        return 0;
+    }
+    let lists = match of_record(op, record) {
+        LONG.. => return 0,
+        len => &record[record.len() - len..],
+    };
+    let entries = lists.windows(AUTH.len()).filter(|bytes| *bytes == AUTH);
+    (entries.count() * each).min(VERY_LONG)
+}
+
+/// Returns the [`weight`] of the entries that a client's identities [add](of_logins) to a write.
+#[inline]
+pub(crate) fn weight_of_logins(op: OpCode, record: &[u8], ids: &[Id]) -> usize {
+    (BYTE + PART) * of_logins(op, record, ids).min(LONG)
+}
+
 /// Returns the effort for an entry of the log if that takes long, and otherwise 0.
 #[inline]
 pub(crate) fn of_long_entry(entry: &[u8]) -> usize {
@@ -162,4 +191,36 @@ fn behind_data(record: &[u8]) -> Option<&[u8]> {
         reader.buffer().ok()?;
     }
     Some(reader.rest())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloc::{format, vec};
+    use grevy_proto::request::Create;
+    use grevy_proto::{Acl, Encode as _};
+
+    #[test]
+    fn entries_with_auth_count_with_all_identities_and_data_does_not() {
+        let id = |scheme: &'static str, id: String| Id {
+            scheme: scheme.into(),
+            id: id.into(),
+        };
+        let logins = (0..10).map(|number| id("digest", format!("{number:032}")));
+        let logins: vec::Vec<_> = logins.collect();
+        let auth = Acl {
+            perms: 1,
+            id: id("auth", String::new()),
+        };
+        let create = Create {
+            path: "/a".into(),
+            data: Some(AUTH),
+            acl: vec![auth.clone(), Acl::OPEN, auth],
+            flags: 0,
+        };
+        let effort = |op, ids| of_logins(op, &create.to_bytes(), ids);
+        assert_eq!(effort(OpCode::Create, &logins), 2 * 10 * 50);
+        assert_eq!(effort(OpCode::Create, &logins[..2]), 0);
+        assert_eq!(effort(OpCode::SetData, &logins), 0);
+    }
 }

@@ -40,6 +40,7 @@ impl Connection {
         if !op.is_change() {
             return self.unnamed_weight(op, record, view);
         }
+        let logins = effort::weight_of_logins(op, record, &self.ids);
         let writing = &mut self.writing;
         if let Some(allowed) = &mut writing.allowed {
             *allowed = allowed.saturating_sub(1);
@@ -47,16 +48,16 @@ impl Connection {
         // Watches may have come since a write that is answered already.
         if writing.skips > 0 && op != OpCode::Multi && !self.unanswered.is_empty() {
             writing.skips -= 1;
-            return 0;
+            return logins;
         }
         let weight = events_weight(op, record, view.watches);
         writing.skips = weight.map_or(SKIPPED, |_| 0);
         writing.last_weight = weight.unwrap_or(0);
-        writing.last_weight as usize
+        writing.last_weight as usize + logins
     }
 
-    /// The [weight](effort::weight) of what a request causes at this server without naming it: events, and the
-    /// deletions at the end of a session.
+    /// The [weight](effort::weight) of what a request causes at this server without naming it: events, entries
+    /// for logins, and the deletions at the end of a session.
     pub fn unnamed_weight<W: Watches>(
         &self,
         op: OpCode,
@@ -68,7 +69,10 @@ impl Connection {
                 let of_end = |table: &mut _| effort::of_end(self.session, view.tree, table);
                 view.watches.with(of_end)
             }
-            _ if op.is_change() => events_weight(op, record, view.watches).unwrap_or(0) as usize,
+            _ if op.is_change() => {
+                let events = events_weight(op, record, view.watches).unwrap_or(0);
+                events as usize + effort::weight_of_logins(op, record, &self.ids)
+            }
             _ => 0,
         }
     }

@@ -1,8 +1,8 @@
 //! Requests that take long. The worker hands them over to another thread, and serves its other
 //! connections meanwhile. The connection itself is served again afterwards.
 
-use super::cost::answer_len;
-use super::frames::{HEADER, Most};
+use super::cost::{answer_len, record};
+use super::frames::Most;
 use super::serve::State;
 use super::{Client, Sent, Serve};
 use crate::clients::word::Word;
@@ -48,13 +48,14 @@ pub(super) fn takes_long<W>(
         OpCode::FilteredList | OpCode::ListWithStatAndData | OpCode::ListRecursive => {
             answer() >= LONG_SEARCH
         }
-        _ => frame.len() >= LONG && effort::of_record(op, &frame[HEADER..]) >= LONG,
+        _ if op.is_change() && effort::of_logins(op, record(frame), conn.ids()) >= LONG => true,
+        _ => frame.len() >= LONG && effort::of_record(op, record(frame)) >= LONG,
     }
 }
 
 /// Counts the znodes that a write in the dialect would delete without naming them.
 fn removed_below(op: OpCode, frame: &[u8], tree: &Tree) -> usize {
-    let record = frame.get(HEADER..).unwrap_or_default();
+    let record = record(frame);
     match op {
         OpCode::Multi => effort::removed_below(record, tree),
         _ => effort::removed_below(&alone(op, record), tree),
@@ -155,6 +156,7 @@ impl Client {
 
 #[cfg(test)]
 mod tests {
+    use super::super::frames::HEADER;
     use super::*;
     use grevy_node::{ClientId, NodeConfig};
     use grevy_proto::dialect::Recursive;

@@ -8,6 +8,8 @@ use grevy_proto::{OpCode, Reader};
 
 /// Bytes of an answer that take as long as deciding the deletion of an ephemeral znode.
 const DELETION: usize = 2048;
+/// Bytes of an answer that take as long as one byte of a list of paths to watch, or of an access control list.
+const LISTED: usize = 32;
 
 /// The expected length of the answer to a request, in bytes.
 pub(super) fn answer_len<W>(
@@ -27,13 +29,15 @@ pub(super) fn searches(op: OpCode) -> bool {
     )
 }
 
-/// Returns the work for the znodes that a request goes through one by one, in bytes of an answer.
+/// Returns the work for the znodes, paths or identities that a request goes through one by one, in bytes of an answer.
 #[inline]
 pub(super) fn searched<W>(op: OpCode, frame: &[u8], conn: &Connection, view: View<'_, W>) -> usize {
     let lists = matches!(op, OpCode::GetChildren | OpCode::GetChildren2);
     match (op, conn.session()) {
         (OpCode::CloseSession, Some(session)) => view.tree.ephemerals_count_of(session) * DELETION,
+        (OpCode::SetWatches | OpCode::SetWatches2, _) => frame.len() * LISTED,
         _ if lists || searches(op) => answer_len(op, frame, conn, view),
+        _ if op.is_change() => effort::of_logins(op, record(frame), conn.ids()) * LISTED,
         _ => 0,
     }
 }
@@ -71,6 +75,7 @@ pub(super) fn weight<W: Watches>(
     intake.weigh(effort::weight(op, record, 0) + unnamed, record.len())
 }
 
-fn record(frame: &[u8]) -> &[u8] {
+/// The part of a frame behind its header.
+pub(super) fn record(frame: &[u8]) -> &[u8] {
     frame.get(HEADER..).unwrap_or_default()
 }
