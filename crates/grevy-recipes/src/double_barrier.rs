@@ -27,7 +27,7 @@
 //! gets an error. If all members that are in are lost, `ready` stays: the barrier is open to the
 //! next ones, until one of them leaves.
 //!
-//! **Cost.** For n members: n + 2 writes, 2n reads, and up to n lists of n names. Entering wakes
+//! **Cost.** For n members: 2n + 1 writes, 2n reads, and up to n lists of n names. Entering wakes
 //! everybody at once, and leaving wakes everybody twice.
 
 use crate::hold::Hold;

@@ -222,7 +222,8 @@ impl Busyness {
 
     /// Forgets the work of the last turn if that was much, and the connection has had a [`REST`] since.
     pub fn forget_if(&mut self, has_rested: impl FnOnce() -> bool) {
-        if usize::from(self.work) >= BUSY && self.standing != Standing::InLine && has_rested() {
+        let has_more = matches!(self.standing, Standing::InLine | Standing::Outgrown);
+        if usize::from(self.work) >= BUSY && !has_more && has_rested() {
             self.work = 0;
         }
     }
@@ -333,11 +334,19 @@ mod tests {
     #[tokio::test]
     async fn handshakes_that_come_together_wait_in_line() {
         let cx = Context::from_waker(Waker::noop());
-        let at_once = (0..100).filter(|id| {
-            let mut busyness = Busyness::default();
-            busyness.poll_turn(ClientId(*id), &cx).is_ready() && busyness.may_shake_hands()
+        let mut all = [Busyness::default(); 100];
+        let mut shake_hands = |(busyness, id): (&mut Busyness, u32)| {
+            // A handshake that has to wait has not been received.
+            busyness.forget_if(|| true);
+            busyness.poll_turn(ClientId(id), &cx).is_ready() && busyness.may_shake_hands()
+        };
+        let at_once = [(); 2].map(|()| {
+            let each = all.iter_mut().zip(0..).map(&mut shake_hands);
+            each.filter(|is_done| *is_done).count()
         });
-        assert_eq!(at_once.count(), ROUND / HANDSHAKE);
+        assert_eq!(at_once, [2, 2]);
+        let in_line = all.iter().filter(|it| it.standing == Standing::InLine);
+        assert_eq!(in_line.count(), 96);
     }
 
     #[tokio::test]
@@ -345,15 +354,17 @@ mod tests {
         tokio::spawn(keep_serving());
         let steps = Arc::new(AtomicUsize::new(0));
         for (id, steps) in (0..200).zip(std::iter::repeat(steps.clone())) {
-            let mut left = 0..15;
             tokio::spawn(clean_up(ClientId(id), move || {
                 steps.fetch_add(1, Relaxed);
-                left.next().is_some()
+                false
             }));
         }
         until(&crowd(200..201, 30), 10).await;
         assert!(steps.load(Relaxed) < 200);
-        until(&steps, 200 * 16).await;
+        until(&steps, 200).await;
+        let mut left = 0..100;
+        clean_up(ClientId(0), || left.next().is_some()).await;
+        assert!(left.is_empty());
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //!
 //! Each write waits for all that were accepted before it. It also takes up memory until a quorum of servers has it.
 //! A server counts as lost if the queue to it grows too long. When clients send more than the ensemble gets done,
-//! those with much under way therefore wait in line. Clients with a few short writes never wait. While a follower
+//! those with much under way therefore wait in line. Clients with a few light writes never wait. While a follower
 //! lags behind, all busy clients join the line, which moves only [slowly](super::trickle).
 //!
 //! All bytes here are [weighted](grevy_node::effort::weight) by the time that they take. Only smaller requests overtake

@@ -351,6 +351,31 @@ fn quiet_clients_that_all_become_busy_get_all_answers_in_order() {
 }
 
 #[test]
+fn a_write_overtakes_most_of_the_bursts_that_came_just_before_it() {
+    const BURST: usize = 200;
+    let server = TestServer::new("overtakes-bursts", "maxClientCnxns=0\n");
+    let mut clients = server.neighbours(15, || {
+        let client = Client::connect(server.address);
+        (client.local_address(), client)
+    });
+    let mut quiet = clients.pop().expect("there are several");
+    quiet.create("/a", b"", 0);
+    let set = Client::set_frame("/a", b"");
+    // The worker waits here, and then finds all requests.
+    let tree = server.parts.serving.tree.write();
+    let before = tree.last_zxid();
+    for client in &mut clients {
+        let burst = set.repeat(BURST);
+        client.stream.write_all(&burst).expect("it is taken");
+    }
+    quiet.stream.write_all(&set).expect("it is taken");
+    drop(tree);
+    let reply = ReplyHeader::decode(&mut Reader::new(&quiet.receive())).expect("a reply");
+    let ahead = (reply.zxid.0 - before.0) as usize;
+    assert!(ahead < 7 * BURST, "{ahead} writes went first");
+}
+
+#[test]
 fn events_wait_behind_an_answer_that_is_longer_than_all_of_them_may_be() {
     let server = TestServer::new("long-answer", "");
     let mut client = Client::connect(server.address);

@@ -130,6 +130,17 @@ impl TestServer {
         );
     }
 
+    /// Returns so many connections that the same worker serves. `connect` opens a session, and tells its local address.
+    pub fn neighbours<C>(&self, count: usize, connect: impl FnMut() -> (SocketAddr, C)) -> Vec<C> {
+        let is_at_first = |(address, _): &(SocketAddr, C)| {
+            let all = self.parts.serving.clients.all();
+            all.iter()
+                .any(|it| it.peer() == *address && it.worker() == 0)
+        };
+        let found = std::iter::repeat_with(connect).filter(is_at_first);
+        found.take(count).map(|(_, client)| client).collect()
+    }
+
     /// Waits for a change that causes no event, such as the end of a connection whose client does
     /// not read.
     pub fn wait_until(&self, done: impl Fn() -> bool, what: &str) {

@@ -160,6 +160,36 @@ fn a_word_is_answered_though_the_client_ends_at_once() {
 }
 
 #[test]
+fn last_requests_take_effect_though_many_clients_send_them_with_their_end() {
+    let scene = Scene::new();
+    let server = TestServer::new("tls-last", &(scene.lines() + "maxClientCnxns=0\n"));
+    let own = scene.authority.issue("alice", Kind::Usual);
+    let mut streams = server.neighbours(12, || {
+        let mut stream = scene.connect_as(&own, server.address);
+        let frame = connect_frame(Duration::from_secs(20));
+        stream.write_all(&frame).expect("the server takes it");
+        receive(&mut stream);
+        (stream.sock.local_addr().expect("it is connected"), stream)
+    });
+    let sets = Client::set_frame("/", b"").repeat(50);
+    // The worker waits here, and then finds all requests.
+    let tree = server.parts.serving.tree.write();
+    let last = tree.last_zxid().0 + 12 * 50;
+    for stream in &mut streams {
+        let mut records = Vec::new();
+        stream.conn.writer().write_all(&sets).expect("it is taken");
+        stream.conn.send_close_notify();
+        while stream.conn.wants_write() {
+            stream.conn.write_tls(&mut records).expect("records");
+        }
+        stream.sock.write_all(&records).expect("it is taken");
+    }
+    drop(tree);
+    let are_applied = || server.parts.serving.tree.read().last_zxid().0 == last;
+    server.wait_until(are_applied, "all sets are applied");
+}
+
+#[test]
 fn handshakes_count_until_they_are_complete() {
     let scene = Scene::new();
     let server = TestServer::new("tls-handshakes", &scene.lines());

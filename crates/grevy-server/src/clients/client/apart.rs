@@ -33,6 +33,7 @@ pub(super) fn takes_long<W>(
     let answer = || answer_len(op, frame, conn, view);
     match op {
         OpCode::Ping | OpCode::Exists | OpCode::GetData | OpCode::SetData => false,
+        _ if op.is_change() && effort::of_logins(op, record(frame), conn.ids()) >= LONG => true,
         OpCode::Multi | OpCode::RemoveRecursive if conn.speaks() == SpokenDialect::Keeper => {
             frame.len() >= LONG || removed_below(op, frame, view.tree) >= MANY_ZNODES
         }
@@ -48,7 +49,6 @@ pub(super) fn takes_long<W>(
         OpCode::FilteredList | OpCode::ListWithStatAndData | OpCode::ListRecursive => {
             answer() >= LONG_SEARCH
         }
-        _ if op.is_change() && effort::of_logins(op, record(frame), conn.ids()) >= LONG => true,
         _ => frame.len() >= LONG && effort::of_record(op, record(frame)) >= LONG,
     }
 }

@@ -56,9 +56,7 @@ pub(super) fn forecast<W>(
     }
 }
 
-/// Returns the weight of a request for the node. Looks for its events only if it may have to wait in line, and no
-/// write just before it tells of them.
-#[inline]
+/// Returns the weight of a request for the node.
 pub(super) fn weight<W: Watches>(
     op: OpCode,
     frame: &[u8],
@@ -66,12 +64,30 @@ pub(super) fn weight<W: Watches>(
     view: View<'_, W>,
     intake: &Intake,
 ) -> usize {
-    let record = record(frame);
+    let unnamed = conn.unnamed_weight(op, record(frame), view);
+    weight_with(unnamed, op, frame, intake)
+}
+
+/// Like [`weight`], but looks for events only if the request may have to wait in line, and no write just before it
+/// tells of them.
+#[inline]
+pub(super) fn likely_weight<W: Watches>(
+    op: OpCode,
+    frame: &[u8],
+    conn: &Connection,
+    view: View<'_, W>,
+    intake: &Intake,
+) -> usize {
     let is_unlike_last = conn.outstanding() == 0 || op == OpCode::CloseSession;
-    let unnamed = match is_unlike_last && intake.is_full_for(usize::MAX) {
-        true => conn.unnamed_weight(op, record, view),
-        false => conn.last_events_weight(),
-    };
+    match is_unlike_last && intake.is_full_for(usize::MAX) {
+        true => weight(op, frame, conn, view, intake),
+        false => weight_with(conn.last_events_weight(), op, frame, intake),
+    }
+}
+
+#[inline]
+fn weight_with(unnamed: usize, op: OpCode, frame: &[u8], intake: &Intake) -> usize {
+    let record = record(frame);
     intake.weigh(effort::weight(op, record, 0) + unnamed, record.len())
 }
 

@@ -261,11 +261,12 @@ impl<'b> Frames<'_, 'b> {
                 return Some(Next::Ready);
             }
         }
-        let client = self.client;
+        let (client, intake) = (self.client, &self.client.shared.clients.intake);
         // Each request that waits behind others takes up memory, even if its answer is short.
         let waits = self.wire.conn.outstanding() > 0 && frame.len() > TINY;
         if is_submitted(op) {
-            if !self.is_apart() && client.joins_line(self.wire, self.weigh(op, frame)) {
+            let weight = cost::likely_weight(op, frame, &self.wire.conn, self.view, intake);
+            if !self.is_apart() && client.joins_line(self.wire, weight) {
                 return Some(Next::Ready);
             }
         } else if (waits || op.shows_znodes())
@@ -290,13 +291,9 @@ impl<'b> Frames<'_, 'b> {
         if !is_write {
             return Some(Next::LongRead);
         }
-        client.reserve(self.wire, self.weigh(op, frame));
+        let weight = cost::weight(op, frame, &self.wire.conn, self.view, intake);
+        client.reserve(self.wire, weight);
         Some(Next::LongWrite)
-    }
-
-    fn weigh(&self, op: OpCode, frame: &[u8]) -> usize {
-        let intake = &self.client.shared.clients.intake;
-        cost::weight(op, frame, &self.wire.conn, self.view, intake)
     }
 
     /// Hands a frame to the connection. Returns `false` if the frame must come again later.

@@ -331,6 +331,9 @@ impl Serve {
 
     /// Receives once, and handles what came.
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.state == State::Serving && self.client.has_ended_tls() {
+            return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
+        }
         if self.state == State::Fresh
             && self.client.has_handshake_to_do()
             && !self.busyness.may_shake_hands()

@@ -10,6 +10,7 @@ use grevy_node::Time;
 use grevy_proto::Id;
 use grevy_tls::Certificate;
 use grevy_tls::rustls::{self, CertificateError, Connection, ServerConnection};
+use rustix::net::RecvFlags;
 use std::cell::RefCell;
 use std::fmt;
 use std::io::{self, Write as _};
@@ -45,6 +46,8 @@ pub struct Session {
     connection: Connection,
     /// Present during the handshake.
     handshake: Option<Handshake>,
+    /// Whether the client sends nothing more.
+    has_ended: bool,
 }
 
 /// Counts a handshake for as long as it lasts.
@@ -84,6 +87,7 @@ impl Session {
         Ok(Self {
             connection: session.into(),
             handshake: Some(Handshake::begin(shared)),
+            has_ended: false,
         })
     }
 
@@ -102,6 +106,7 @@ impl Session {
         let received = records::receive(&mut self.connection, bytes, plain);
         let is_over = received.is_err() || !self.connection.is_handshaking();
         let is_new = is_over && self.handshake.take().is_some();
+        self.has_ended |= received == Ok(true);
         received.map(|has_ended| Received { is_new, has_ended })
     }
 
@@ -200,10 +205,8 @@ impl Serve {
                     if !plain.is_empty() {
                         self.take(plain, now)?;
                     }
-                    // The answer to a four-letter word is sent first.
-                    match received.has_ended
-                        && !matches!(self.state, State::Asked | State::Answered)
-                    {
+                    // Requests that wait are handled first, and a four-letter word is answered.
+                    match received.has_ended && self.state == State::Fresh {
                         true => Err(io::ErrorKind::UnexpectedEof.into()),
                         false => Ok(()),
                     }
@@ -221,12 +224,24 @@ impl Serve {
 }
 
 impl Client {
-    /// Whether bytes wait in the socket that may belong to a TLS handshake.
+    /// Whether the client has said in TLS that it sends nothing more.
+    pub(super) fn has_ended_tls(&self) -> bool {
+        self.protocol != Protocol::Plain && self.wire().tls.as_ref().is_some_and(|it| it.has_ended)
+    }
+
+    /// Whether bytes wait in the socket that belong to a TLS handshake.
     pub(super) fn has_handshake_to_do(&self) -> bool {
-        let is_done = |session: &Session| !session.connection.is_handshaking();
-        self.protocol != Protocol::Plain
-            && !self.wire().tls.as_deref().is_some_and(is_done)
-            && self.unreceived() > 0
+        if self.protocol == Protocol::Plain {
+            return false;
+        }
+        let wire = self.wire();
+        let is_handshaking = wire.tls.as_ref().map(|it| it.connection.is_handshaking());
+        drop(wire);
+        let mut first = [0];
+        let flags = RecvFlags::PEEK | RecvFlags::DONTWAIT;
+        is_handshaking != Some(false)
+            && rustix::net::recv(&self.socket, &mut first, flags).is_ok_and(|(len, _)| len > 0)
+            && (is_handshaking.is_some() || first == [HANDSHAKE])
     }
 
     fn tell_missing_tls(&self) {
