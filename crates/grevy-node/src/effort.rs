@@ -85,12 +85,20 @@ pub(crate) fn of_events(op: OpCode, record: &[u8], watches: &WatchTable) -> u32 
 /// Returns the [`weight`] of deleting a session's ephemeral znodes, with their events for persistent and recursive
 /// watches. Very many znodes weigh no more than a write that is not long, because they take turns.
 pub(crate) fn of_end(session: SessionId, tree: &Tree, watches: &WatchTable) -> usize {
+    let znodes = LONG.min(tree.ephemerals_count_of(session) * UNNAMED);
+    let events = events_at_end(session, tree, watches).saturating_mul(EVENT);
+    (BYTE + PART) * znodes + events.min(MOST_EVENTS as usize)
+}
+
+/// Estimates the number of events for persistent and recursive watches that the end of a session causes.
+pub(crate) fn events_at_end(session: SessionId, tree: &Tree, watches: &WatchTable) -> usize {
+    if watches.lasting_count() == 0 {
+        return 0;
+    }
     let znodes = tree.ephemerals_count_of(session);
-    let of_deletion =
-        |path: String| watches.lasting_for(ChangeKind::Deleted, &path) * (EVENT + path.len());
+    let of_deletion = |path: String| watches.lasting_for(ChangeKind::Deleted, &path);
     let sample: usize = tree.ephemerals(session).take(SAMPLE).map(of_deletion).sum();
-    let events = (sample / znodes.clamp(1, SAMPLE)).saturating_mul(znodes);
-    (BYTE + PART) * LONG.min(znodes * UNNAMED) + events.min(MOST_EVENTS as usize)
+    sample.saturating_mul(znodes) / znodes.clamp(1, SAMPLE)
 }
 
 /// Returns the [`weight`] of a log entry by the time that it takes, even if it is long.

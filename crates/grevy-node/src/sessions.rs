@@ -6,11 +6,13 @@
 
 use crate::clients::Clients;
 use crate::connection::{ClientId, CloseReason, Connect};
+use crate::effort;
 use crate::forwarding::{Kind, Waiting, sync_request};
 use crate::node::Node;
 use crate::output::{Output, Service};
 use crate::request::{Asker, Request};
 use crate::time::{Now, Time};
+use crate::watches::Watches;
 use alloc::vec::Vec;
 use core::time::Duration;
 use grevy_proto::quorum::Packet;
@@ -29,6 +31,8 @@ pub(crate) const AT_ONCE: usize = if cfg!(debug_assertions) { 4 } else { 512 };
 const LARGE: usize = 2_000;
 /// That wait for each znode. Deciding and applying its deletion take about half as long.
 const REST: Duration = Duration::from_micros(2);
+/// Number of watch events that count as one znode for that wait.
+const EVENTS: usize = 4;
 
 /// A client that resumes a session at a learner.
 #[derive(Debug, Clone, Copy)]
@@ -371,6 +375,29 @@ impl Node {
 
     /// Runs everything that is due: session expiry, container cleanup and the ensemble's timers.
     pub fn handle_timeout(&mut self, now: Now, tree: &Tree, clients: &impl Clients) {
+        self.handle_due(now, tree, clients, |_| 0);
+    }
+
+    /// Like [`Node::handle_timeout`]. Sessions whose end causes many events take turns with clients' writes.
+    pub fn handle_timeout_with_watches(
+        &mut self,
+        now: Now,
+        tree: &Tree,
+        watches: &impl Watches,
+        clients: &impl Clients,
+    ) {
+        let events = |session| watches.with(|table| effort::events_at_end(session, tree, table));
+        self.handle_due(now, tree, clients, events);
+    }
+
+    /// Runs everything that is due. `events` tells how many events the end of a session causes.
+    fn handle_due(
+        &mut self,
+        now: Now,
+        tree: &Tree,
+        clients: &impl Clients,
+        events: impl Fn(SessionId) -> usize,
+    ) {
         if self.failure.is_some() {
             return;
         }
@@ -391,13 +418,19 @@ impl Node {
             self.expire_local(now, clients);
         }
         if self.keeps_time() {
-            self.expire(now, tree, clients);
+            self.expire(now, tree, clients, events);
             self.reap(now, tree);
         }
         self.follow_up(now);
     }
 
-    fn expire(&mut self, now: Now, tree: &Tree, clients: &impl Clients) {
+    fn expire(
+        &mut self,
+        now: Now,
+        tree: &Tree,
+        clients: &impl Clients,
+        events: impl Fn(SessionId) -> usize,
+    ) {
         if now.time < self.next_expiry {
             return;
         }
@@ -406,19 +439,22 @@ impl Node {
         let unheard = self
             .clock
             .unheard(now.time, AT_ONCE, clients, &self.reports);
-        let mut ended = 0;
+        let (mut ended, mut told) = (0, 0);
         for (session, _) in unheard {
-            if ended >= AT_ONCE {
+            if ended >= AT_ONCE || told >= LARGE * EVENTS {
                 break;
             }
             ended += 1 + tree.ephemerals_count_of(session);
+            told += events(session);
             self.outputs.push_back(Output::Expired(session));
             let close = Request::own(session, OpCode::CloseSession, Vec::new());
             self.decide(now, tree, Asker::Node, &close);
             self.clock.start_closing(session);
         }
-        if ended >= LARGE {
-            let rest = REST.saturating_mul(u32::try_from(ended).unwrap_or(u32::MAX));
+        // Calls follow each other at once, so even the events of small ones would pile up.
+        let work = if ended >= LARGE { ended } else { 0 } + told / EVENTS;
+        if work >= LARGE / 8 {
+            let rest = REST.saturating_mul(u32::try_from(work).unwrap_or(u32::MAX));
             self.next_expiry = now.time + rest.min(self.config.tick / 2);
         }
     }

@@ -39,7 +39,7 @@ pub async fn run(driver: Arc<Driver>) {
         driver.with_node(|node, port| {
             if node.next_timeout().is_some_and(|at| at <= now.time) {
                 let (tree, _long) = driver.tree.read_long();
-                node.handle_timeout(now, &tree, port);
+                node.handle_timeout_with_watches(now, &tree, &*driver.watches, port);
             }
         });
         // More may be due at once. Newcomers are accepted in between.

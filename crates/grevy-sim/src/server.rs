@@ -415,9 +415,9 @@ impl Server {
             return;
         }
         run.timer = None;
-        self.with_node(ctx, |node, tree, connections| {
+        self.with_watches(ctx, |node, tree, watches, connections| {
             if node.next_timeout().is_some_and(|at| at <= now.time) {
-                node.handle_timeout(now, tree, connections);
+                node.handle_timeout_with_watches(now, tree, watches, connections);
             }
         });
     }
@@ -442,6 +442,15 @@ impl Server {
         ctx: &mut Context,
         call: impl FnOnce(&mut Node, &Tree, &ClientAccess<'_>),
     ) {
+        self.with_watches(ctx, |node, tree, _, port| call(node, tree, port));
+    }
+
+    /// Like [`Server::with_node`], for a call that needs the watches.
+    fn with_watches(
+        &mut self,
+        ctx: &mut Context,
+        call: impl FnOnce(&mut Node, &Tree, &RefCell<WatchTable>, &ClientAccess<'_>),
+    ) {
         let now = self.now(ctx.schedule.now());
         let Some(run) = &mut self.run else {
             return;
@@ -456,7 +465,7 @@ impl Server {
             now: now.time,
             bug: ctx.options.bug,
         };
-        call(&mut run.node, &run.tree, &port);
+        call(&mut run.node, &run.tree, &run.watches, &port);
         let mut call = Call {
             server: self,
             ctx,

@@ -4,7 +4,7 @@ use crate::cluster::{Cluster, create_record};
 use crate::world::World;
 use grevy_node::effort::LONG;
 use grevy_node::{ClientId, NodeConfig};
-use grevy_proto::request::{Create, SetAcl, SetData};
+use grevy_proto::request::{Create, SetAcl, SetData, WatchOf};
 use grevy_proto::{Acl, Encode as _, Id, OpCode};
 use std::time::Duration;
 
@@ -160,6 +160,30 @@ fn a_follower_counts_long_lists_and_no_long_data_before_its_leader_answers() {
     };
     cluster.request(follower, client, OpCode::SetAcl, &set.to_bytes());
     assert!(cluster.long_writes(follower) >= LONG);
+}
+
+#[test]
+fn sessions_with_many_watchers_that_are_due_together_expire_one_after_another() {
+    let mut world = World::new();
+    let timeout = Duration::from_secs(4);
+    for name in ["a", "b"] {
+        let (client, _) = world.connect_for(timeout);
+        for number in 0..10 {
+            world.create(client, &format!("/{name}{number}"), 1);
+            world.sync();
+        }
+        world.disconnect(client);
+    }
+    for _ in 0..800 {
+        let (watcher, _) = world.connect_for(5 * timeout);
+        let path = "/".into();
+        world.send(watcher, OpCode::AddWatch, &WatchOf { path, kind: 1 });
+    }
+    world.expire(2 * timeout);
+    world.expire(Duration::from_millis(1));
+    assert_eq!(world.unsynced().len(), 1, "other writes may go in between");
+    world.advance(Duration::from_millis(10));
+    assert!(world.tree.get("/a0").is_none() && world.tree.get("/b0").is_none());
 }
 
 #[test]

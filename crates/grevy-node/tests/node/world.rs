@@ -318,8 +318,12 @@ impl World {
         let end = self.now.time + by;
         while let Some(at) = self.node.next_timeout().filter(|at| *at <= end) {
             self.set_time(at.max(self.now.time));
-            self.node
-                .handle_timeout(self.now, &self.tree, &self.clients);
+            self.node.handle_timeout_with_watches(
+                self.now,
+                &self.tree,
+                &self.watches,
+                &self.clients,
+            );
             self.settle();
             self.sync();
         }
@@ -330,7 +334,7 @@ impl World {
     pub fn expire(&mut self, after: Duration) {
         self.set_time(self.now.time + after);
         self.node
-            .handle_timeout(self.now, &self.tree, &self.clients);
+            .handle_timeout_with_watches(self.now, &self.tree, &self.watches, &self.clients);
         self.settle();
     }
 
