@@ -207,6 +207,7 @@ fn close(mut files: Files) -> Result<(), Failure> {
 struct Unsynced {
     last: Zxid,
     entries: u64,
+    bytes: usize,
 }
 
 enum Next {
@@ -304,6 +305,7 @@ fn append(
     *unsynced = Some(Unsynced {
         last: zxid,
         entries: unsynced.map_or(0, |unsynced| unsynced.entries) + 1,
+        bytes: unsynced.map_or(0, |unsynced| unsynced.bytes) + entry.len(),
     });
     if is_restore(entry) {
         commit(shared, &mut files.log, unsynced.take())?;
@@ -331,7 +333,12 @@ fn save_epochs(epochs: &mut Epochs, accepted: Epoch, current: Epoch) -> Result<(
 }
 
 fn commit(shared: &Arc<Shared>, log: &mut Log, unsynced: Option<Unsynced>) -> Result<(), LogError> {
-    let Some(Unsynced { last, entries }) = unsynced else {
+    let Some(Unsynced {
+        last,
+        entries,
+        bytes,
+    }) = unsynced
+    else {
         return Ok(());
     };
     let start = shared.clock.time();
@@ -352,9 +359,17 @@ fn commit(shared: &Arc<Shared>, log: &mut Log, unsynced: Option<Unsynced>) -> Re
             took.as_millis()
         );
     }
-    shared.node.sync_took(took);
+    shared.node.sync_took(delay(took, bytes));
     shared.node.log_synced(last);
     Ok(())
+}
+
+/// Returns the part of a sync's time that its size does not explain. Larger batches help against this part only.
+/// If all time counted, large batches would make the disk look slow, and the server would accept still larger ones.
+fn delay(took: Duration, bytes: usize) -> Duration {
+    /// Time for a byte, on a disk that writes 200 MB in a second.
+    const BYTE: Duration = Duration::from_nanos(5);
+    took.saturating_sub(BYTE.saturating_mul(bytes.try_into().unwrap_or(u32::MAX)))
 }
 
 /// Logs once, at the start, how durable acknowledged writes are.
@@ -366,5 +381,17 @@ pub fn announce(config: &Config) {
         );
     } else {
         info!("writes are acknowledged when they are durable");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sync_that_is_slow_for_its_size_alone_is_no_delay() {
+        let took = Duration::from_millis(100);
+        let delays = [0, 8_000_000, 32_000_000].map(|bytes| delay(took, bytes).as_millis());
+        assert_eq!(delays, [100, 60, 0]);
     }
 }

@@ -27,7 +27,7 @@ use std::time::Duration;
 pub trait Reports: Send + Sync {
     /// The log is durable up to `last`.
     fn log_synced(&self, last: Zxid);
-    /// A sync of the log has taken this long.
+    /// A sync of the log has taken this much longer than its size explains.
     fn sync_took(&self, _time: Duration) {}
     /// The epochs are durable.
     fn epochs_saved(&self, accepted: Epoch, current: Epoch);
