@@ -25,11 +25,11 @@ const PART: usize = 48;
 /// Weight of a write without its bytes.
 const WRITE: usize = 6 << 10;
 /// Weight of an event for one watcher, without the bytes of its path.
-const EVENT: usize = 1000;
+pub(crate) const EVENT: usize = 1000;
 /// Most weight for the events of one write.
 const MOST_EVENTS: u32 = 32 << 20;
-/// Number of a session's ephemeral znodes by which the events of all are estimated.
-const SAMPLE: usize = 8;
+/// Most ephemeral znodes of a session by which the events of all are estimated.
+const SAMPLE: usize = 64;
 /// The scheme `auth` in an entry of an access control list, with its length.
 const AUTH: &[u8] = b"\0\0\0\x04auth";
 /// Bytes of an entry of an access control list, without its identity.
@@ -86,19 +86,23 @@ pub(crate) fn of_events(op: OpCode, record: &[u8], watches: &WatchTable) -> u32 
 /// watches. Very many znodes weigh no more than a write that is not long, because they take turns.
 pub(crate) fn of_end(session: SessionId, tree: &Tree, watches: &WatchTable) -> usize {
     let znodes = LONG.min(tree.ephemerals_count_of(session) * UNNAMED);
-    let events = events_at_end(session, tree, watches).saturating_mul(EVENT);
+    let events = of_last_events(session, tree, watches);
     (BYTE + PART) * znodes + events.min(MOST_EVENTS as usize)
 }
 
-/// Estimates the number of events for persistent and recursive watches that the end of a session causes.
-pub(crate) fn events_at_end(session: SessionId, tree: &Tree, watches: &WatchTable) -> usize {
+/// Estimates the [`weight`] of the events for persistent and recursive watches that the end of a session causes.
+pub(crate) fn of_last_events(session: SessionId, tree: &Tree, watches: &WatchTable) -> usize {
     if watches.lasting_count() == 0 {
         return 0;
     }
-    let znodes = tree.ephemerals_count_of(session);
-    let of_deletion = |path: String| watches.lasting_for(ChangeKind::Deleted, &path);
-    let sample: usize = tree.ephemerals(session).take(SAMPLE).map(of_deletion).sum();
-    sample.saturating_mul(znodes) / znodes.clamp(1, SAMPLE)
+    let step = tree.ephemerals_count_of(session).div_ceil(SAMPLE).max(1);
+    let paths = tree
+        .ephemeral_znodes(session, 0)
+        .step_by(step)
+        .map(|it| it.path());
+    let of_deletion =
+        |path: String| watches.lasting_for(ChangeKind::Deleted, &path) * (EVENT + path.len());
+    paths.map(of_deletion).sum::<usize>().saturating_mul(step)
 }
 
 /// Returns the [`weight`] of a log entry by the time that it takes, even if it is long.

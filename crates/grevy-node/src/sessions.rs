@@ -31,8 +31,13 @@ pub(crate) const AT_ONCE: usize = if cfg!(debug_assertions) { 4 } else { 512 };
 const LARGE: usize = 2_000;
 /// That wait for each znode. Deciding and applying its deletion take about half as long.
 const REST: Duration = Duration::from_micros(2);
-/// Number of watch events that count as one znode for that wait.
-const EVENTS: usize = 4;
+/// Number of watch events in one call from which on the next call waits. Calls could follow each other faster than
+/// their events are sent.
+const SOME_EVENTS: usize = 1_000;
+/// Number of watch events that end a call.
+const MANY_EVENTS: usize = 8_000;
+/// That wait for each event.
+const EVENT_REST: Duration = Duration::from_nanos(500);
 
 /// A client that resumes a session at a learner.
 #[derive(Debug, Clone, Copy)]
@@ -386,8 +391,10 @@ impl Node {
         watches: &impl Watches,
         clients: &impl Clients,
     ) {
-        let events = |session| watches.with(|table| effort::events_at_end(session, tree, table));
-        self.handle_due(now, tree, clients, events);
+        let weight = |session| watches.with(|table| effort::of_last_events(session, tree, table));
+        self.handle_due(now, tree, clients, |session| {
+            weight(session) / effort::EVENT
+        });
     }
 
     /// Runs everything that is due. `events` tells how many events the end of a session causes.
@@ -439,22 +446,26 @@ impl Node {
         let unheard = self
             .clock
             .unheard(now.time, AT_ONCE, clients, &self.reports);
+        // Events delay the end of a session by a tick at most.
+        let oldest = self.clock.next_deadline();
+        let is_late = oldest.is_some_and(|deadline| now.time > deadline + self.config.tick);
         let (mut ended, mut told) = (0, 0);
         for (session, _) in unheard {
-            if ended >= AT_ONCE || told >= LARGE * EVENTS {
+            if ended >= AT_ONCE || told >= MANY_EVENTS {
                 break;
             }
             ended += 1 + tree.ephemerals_count_of(session);
-            told += events(session);
+            told += if is_late { 0 } else { events(session) };
             self.outputs.push_back(Output::Expired(session));
             let close = Request::own(session, OpCode::CloseSession, Vec::new());
             self.decide(now, tree, Asker::Node, &close);
             self.clock.start_closing(session);
         }
-        // Calls follow each other at once, so even the events of small ones would pile up.
-        let work = if ended >= LARGE { ended } else { 0 } + told / EVENTS;
-        if work >= LARGE / 8 {
-            let rest = REST.saturating_mul(u32::try_from(work).unwrap_or(u32::MAX));
+        if ended >= LARGE || told >= SOME_EVENTS {
+            let times = |rest: Duration, count: usize| {
+                rest.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX))
+            };
+            let rest = times(REST, ended) + times(EVENT_REST, told);
             self.next_expiry = now.time + rest.min(self.config.tick / 2);
         }
     }

@@ -162,12 +162,11 @@ fn a_follower_counts_long_lists_and_no_long_data_before_its_leader_answers() {
     assert!(cluster.long_writes(follower) >= LONG);
 }
 
-#[test]
-fn sessions_with_many_watchers_that_are_due_together_expire_one_after_another() {
-    let mut world = World::new();
-    let timeout = Duration::from_secs(4);
+/// Returns two sessions without clients, whose ends cause 8,000 events each. Both are due after three ticks.
+fn with_many_watchers() -> (World, Duration) {
+    let (mut world, tick) = (World::new(), NodeConfig::default().tick);
     for name in ["a", "b"] {
-        let (client, _) = world.connect_for(timeout);
+        let (client, _) = world.connect_for(2 * tick);
         for number in 0..10 {
             world.create(client, &format!("/{name}{number}"), 1);
             world.sync();
@@ -175,15 +174,29 @@ fn sessions_with_many_watchers_that_are_due_together_expire_one_after_another() 
         world.disconnect(client);
     }
     for _ in 0..800 {
-        let (watcher, _) = world.connect_for(5 * timeout);
+        let (watcher, _) = world.connect_for(10 * tick);
         let path = "/".into();
         world.send(watcher, OpCode::AddWatch, &WatchOf { path, kind: 1 });
     }
-    world.expire(2 * timeout);
+    (world, tick)
+}
+
+#[test]
+fn sessions_with_many_watchers_that_are_due_together_expire_one_after_another() {
+    let (mut world, tick) = with_many_watchers();
+    world.expire(3 * tick);
     world.expire(Duration::from_millis(1));
     assert_eq!(world.unsynced().len(), 1, "other writes may go in between");
     world.advance(Duration::from_millis(10));
     assert!(world.tree.get("/a0").is_none() && world.tree.get("/b0").is_none());
+}
+
+#[test]
+fn sessions_that_are_a_tick_late_expire_at_once_whatever_their_events() {
+    let (mut world, tick) = with_many_watchers();
+    world.expire(5 * tick);
+    world.expire(Duration::ZERO);
+    assert_eq!(world.unsynced().len(), 2);
 }
 
 #[test]
