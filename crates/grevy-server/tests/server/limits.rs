@@ -1,7 +1,7 @@
 //! Tests the limits on frames and connections.
 
 use crate::client::{Client, request_frame};
-use crate::test_server::{PATIENCE, TestServer};
+use crate::test_server::{NEIGHBOURS, PATIENCE, TestServer};
 use grevy_node::effort;
 use grevy_proto::multi::{MultiOp, encode_multi};
 use grevy_proto::reply::ReplyHeader;
@@ -353,7 +353,7 @@ fn quiet_clients_that_all_become_busy_get_all_answers_in_order() {
 #[test]
 fn a_write_overtakes_most_of_the_bursts_that_came_just_before_it() {
     const BURST: usize = 200;
-    let server = TestServer::new("overtakes-bursts", "maxClientCnxns=0\n");
+    let server = TestServer::new("overtakes-bursts", NEIGHBOURS);
     let mut clients = server.neighbours(15, || {
         let client = Client::connect(server.address);
         (client.local_address(), client)

@@ -18,6 +18,10 @@ use tokio::sync::oneshot;
 pub const PATIENCE: Duration = Duration::from_secs(60);
 /// Settings under which short sessions end on time, and do not wait for a slow disk.
 pub const SHORT_TICKS: &str = "tickTime=50\nmaxSessionTimeout=60000\nforceSync=no\n";
+/// Settings for [`TestServer::neighbours`], which opens hundreds of sessions on a machine with many processors.
+/// None of them expires meanwhile.
+pub const NEIGHBOURS: &str =
+    "maxClientCnxns=0\nminSessionTimeout=600000\nmaxSessionTimeout=600000\n";
 
 /// Lets the system choose a client port.
 const CLIENT_PORT: &str = "clientPort=0\nclientPortAddress=127.0.0.1\n";

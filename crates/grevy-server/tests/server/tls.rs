@@ -1,7 +1,7 @@
 //! Clients that use TLS.
 
 use crate::client::{Client, connect_frame, request_frame, wait_for_end};
-use crate::test_server::{PATIENCE, TestServer};
+use crate::test_server::{NEIGHBOURS, PATIENCE, TestServer};
 use grevy_proto::{OpCode, Xid};
 use grevy_server::config::{self, Arguments, OnDisk};
 use grevy_server::server::Server;
@@ -162,10 +162,11 @@ fn a_word_is_answered_though_the_client_ends_at_once() {
 #[test]
 fn last_requests_take_effect_though_many_clients_send_them_with_their_end() {
     let scene = Scene::new();
-    let server = TestServer::new("tls-last", &(scene.lines() + "maxClientCnxns=0\n"));
+    let server = TestServer::new("tls-last", &(scene.lines() + NEIGHBOURS));
     let own = scene.authority.issue("alice", Kind::Usual);
     let mut streams = server.neighbours(12, || {
         let mut stream = scene.connect_as(&own, server.address);
+        stream.sock.set_nodelay(true).expect("an option");
         let frame = connect_frame(Duration::from_secs(20));
         stream.write_all(&frame).expect("the server takes it");
         receive(&mut stream);
@@ -187,6 +188,18 @@ fn last_requests_take_effect_though_many_clients_send_them_with_their_end() {
     drop(tree);
     let are_applied = || server.parts.serving.tree.read().last_zxid().0 == last;
     server.wait_until(are_applied, "all sets are applied");
+}
+
+#[test]
+fn the_end_of_tls_inside_a_long_write_ends_the_connection() {
+    let scene = Scene::new();
+    let server = TestServer::new("tls-cut", &(scene.lines() + NEIGHBOURS));
+    let mut stream = scene.session("alice", server.address);
+    let set = Client::set_frame("/", &vec![0; 100_000]);
+    stream.write_all(&set[..1000]).expect("it is taken");
+    stream.conn.send_close_notify();
+    stream.flush().expect("it is taken");
+    wait_for_end(stream.sock);
 }
 
 #[test]

@@ -455,6 +455,11 @@ fn first_frame(bytes: &[u8], limit: usize) -> Result<Option<&[u8]>, i32> {
     }
 }
 
+/// Whether all of the first frame is there.
+pub(super) fn has_whole_frame(bytes: &[u8]) -> bool {
+    whole_frames(bytes, usize::MAX).next().is_some()
+}
+
 /// The frames at the start of `bytes` that are whole and within `limit`.
 fn whole_frames(mut bytes: &[u8], limit: usize) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {

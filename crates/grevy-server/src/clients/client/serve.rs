@@ -1,6 +1,6 @@
 //! The task of a connection: receives bytes, has frames handled, and sends replies.
 
-use super::frames::{CONNECT_LIMIT, Most, Next, long_write, takes_frames};
+use super::frames::{CONNECT_LIMIT, Most, Next, has_whole_frame, long_write, takes_frames};
 use super::{Client, Protocol, Sent, Wire, replies};
 use crate::clients::busy::{Busyness, Handled, REST, TRIAL};
 use crate::clients::rush;
@@ -217,6 +217,17 @@ impl Serve {
             if self.state != State::Draining && !self.is_receptive() {
                 return Poll::Pending;
             }
+            // Another thread has just let a request go on, which must not be lost at the end of the stream.
+            if self
+                .unhandled
+                .as_ref()
+                .is_some_and(|it| has_whole_frame(it))
+            {
+                return give_way(cx);
+            }
+            if self.state == State::Serving && self.client.has_ended_tls() {
+                return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
+            }
             ready!(self.poll_pass(cx))?;
             self.client.is_receiving.store(true, Ordering::Release);
             let received = self.poll_receive(cx);
@@ -331,9 +342,6 @@ impl Serve {
 
     /// Receives once, and handles what came.
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.state == State::Serving && self.client.has_ended_tls() {
-            return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
-        }
         if self.state == State::Fresh
             && self.client.has_handshake_to_do()
             && !self.busyness.may_shake_hands()
