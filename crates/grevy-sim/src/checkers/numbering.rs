@@ -24,15 +24,15 @@ struct Asked<'a> {
     heard: Option<Heard>,
     /// The number of the first request that this run of the server heard on a later connection of the session.
     replaced: Option<u64>,
-    /// The zxid in the reply, if one came.
-    reply: Option<i64>,
+    /// The zxid and the error code in the reply, if one came.
+    reply: Option<(i64, i32)>,
     is_taken: bool,
 }
 
 /// Reasons to match a request with a transaction, the strongest first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Likelihood {
-    /// The reply has the transaction's zxid.
+    /// The reply has the transaction's zxid, and its error code if the transaction is a refusal.
     is_named: bool,
     /// The request could have become this transaction.
     fits: bool,
@@ -101,7 +101,7 @@ fn attribute(history: &History, entries: &mut [LoggedTxn]) {
         let free = candidates.into_iter().flatten().filter(|a| !a.is_taken);
         // If several are equally likely, take the newest connection: the session is probably there.
         let chosen = free.max_by_key(|asked| Likelihood {
-            is_named: asked.reply == Some(entry.zxid),
+            is_named: asked.reply.is_some_and(|reply| names(reply, entry)),
             fits: fits(asked.operation, &entry.change),
             is_heard: asked.heard.is_some_and(|heard| heard.number <= proposed),
             is_delivered: asked
@@ -124,6 +124,11 @@ fn attribute(history: &History, entries: &mut [LoggedTxn]) {
             None => -entry.cxid.abs(),
         };
     }
+}
+
+/// Whether a reply is that to a transaction. An early refusal has the zxid of whatever transaction came last.
+fn names((zxid, err): (i64, i32), entry: &LoggedTxn) -> bool {
+    zxid == entry.zxid && !matches!(entry.change, Change::Error(code) if code != err)
 }
 
 /// Whether this run of a server has proposed a transaction, or forwarded such a request before in the same epoch.
@@ -150,10 +155,10 @@ fn requests(history: &History) -> (Requests<'_>, Vec<Vec<bool>>) {
     for (connection, conversation) in history.connections.iter().enumerate() {
         let received = conversation.received.iter();
         let replies = received.filter_map(|(_, frame)| match frame {
-            Frame::Reply { xid, zxid, .. } => Some((*xid, *zxid)),
+            Frame::Reply { xid, zxid, err, .. } => Some((*xid, (*zxid, *err))),
             _ => None,
         });
-        let replies: BTreeMap<i32, i64> = replies.collect();
+        let replies: BTreeMap<i32, (i64, i32)> = replies.collect();
         let mut done = Vec::new();
         for (place, sent) in conversation.sent.iter().enumerate() {
             let operation = &sent.operation;
@@ -402,6 +407,21 @@ mod tests {
         history.ledger.reached.extend([(1, 10), (2, 11)]);
         let txns = [(2, "/b"), (3, "/c")];
         assert_eq!(attributed_in(history, vec![older, newer], &txns), [1, 1]);
+    }
+
+    #[test]
+    fn an_early_refusal_does_not_name_the_refusal_before_it() {
+        let refusal = LoggedTxn {
+            session: SESSION,
+            cxid: 1,
+            zxid: 5,
+            time: 0,
+            op: -1,
+            change: Change::Error(-101),
+            digest: None,
+        };
+        let replies = [(5, -101), (5, -114), (4, -101)];
+        assert_eq!(replies.map(|it| names(it, &refusal)), [true, false, false]);
     }
 
     #[test]
