@@ -36,7 +36,7 @@ const REST: Duration = Duration::from_micros(2);
 const SOME_EVENTS: usize = 1_000;
 /// Number of watch events that end a call.
 const MANY_EVENTS: usize = 8_000;
-/// That wait for each event.
+/// The wait of the next call for each event.
 const EVENT_REST: Duration = Duration::from_nanos(500);
 
 /// A client that resumes a session at a learner.

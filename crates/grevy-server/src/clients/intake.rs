@@ -144,7 +144,12 @@ impl Intake {
 
     /// Whether a connection would have to wait that is about to have so many bytes under way.
     pub fn is_full_for(&self, bytes: usize) -> bool {
-        bytes > SMALL && (self.waiting() > 0 || self.is_full())
+        bytes > SMALL && self.is_crowded()
+    }
+
+    /// Whether busy connections have to wait.
+    pub(super) fn is_crowded(&self) -> bool {
+        self.waiting() > 0 || self.is_full()
     }
 
     /// Reserves room for a request of so many bytes.

@@ -79,7 +79,7 @@ pub(super) fn likely_weight<W: Watches>(
     intake: &Intake,
 ) -> usize {
     let is_unlike_last = conn.outstanding() == 0 || op == OpCode::CloseSession;
-    match is_unlike_last && intake.is_full_for(usize::MAX) {
+    match is_unlike_last && intake.is_crowded() {
         true => weight(op, frame, conn, view, intake),
         false => weight_with(conn.last_events_weight(), op, frame, intake),
     }
