@@ -48,6 +48,7 @@ pub fn rolling_restart(seed: u64, bug: Option<Bug>) -> Outcome {
         world.run_for(Duration::from_secs(3));
         let mut absences = Vec::new();
         for server in 0..world.servers.len() {
+            await_request(world, server);
             let from = world.ctx.schedule.now();
             match bug {
                 Some(Bug::EndsWithoutAWord) => world.servers[server].kill(&mut world.ctx),
@@ -64,6 +65,19 @@ pub fn rolling_restart(seed: u64, bug: Option<Bug>) -> Outcome {
         judge(world, &absences);
         world.end();
     })
+}
+
+/// Runs until a server has a request under way, or for a second.
+fn await_request(world: &mut World, server: usize) {
+    let end = world.ctx.schedule.now() + Duration::from_secs(1);
+    let is_idle = |world: &World| {
+        world.servers[server]
+            .node()
+            .is_none_or(|it| it.outstanding() == 0)
+    };
+    while is_idle(world) && world.ctx.schedule.now() < end {
+        world.run_for(Duration::from_micros(100));
+    }
 }
 
 /// Uses up the numbers of several epochs. Each lasts long enough for a follower behind a slow link to
