@@ -3,7 +3,7 @@
 use crate::audit::{self, Audited, Outcome};
 use crate::clients::Clients;
 use crate::connection::{ClientId, CloseReason, View};
-use crate::events::Events;
+use crate::events::{Collector, Events};
 use crate::exclusive::Exclusive;
 use crate::node::{Node, Queued, millis, written};
 use crate::outcome::is_moved;
@@ -25,13 +25,17 @@ const SLICE: usize = if cfg!(debug_assertions) { 1 } else { 1024 };
 /// Changes after which the slice may end early.
 const STEP: usize = if SLICE < 32 { SLICE } else { 32 };
 /// Finding this many watchers takes about as long as a change.
-const WATCHERS: usize = 32;
+const WATCHERS: usize = 256;
 /// A whole transaction with its reply takes as long as this many changes of a long one, or longer.
 const TXN: usize = 4;
+/// Further changes in a slice while events are collected, so that even the smallest has a few transactions.
+const COLLECTING: usize = 3 * TXN;
 /// Sending this many events, each to another watcher, takes about as long as a change.
 const EVENTS: usize = 2;
 /// Returning this many bytes of data to the system takes about as long as a change.
 const FREED: usize = 2048;
+/// Number of events from which on the writer's reply is sent ahead of them.
+const MANY: usize = 100;
 /// An entry that is longer is decoded without the tree, in bytes.
 const LONG: usize = 64 << 10;
 
@@ -41,6 +45,44 @@ struct Committed<'a> {
     txn: &'a Txn<'a>,
     /// The request of this server's clients that it answers, if that is known already.
     origin: Option<(ClientId, OpCode)>,
+}
+
+/// The work for whole transactions since others could read the tree.
+#[derive(Default)]
+struct Slice {
+    changes: usize,
+    /// Further work for finding watchers, in changes.
+    finding: usize,
+    /// The work for sending the events that are collected, in short events.
+    waiting: Option<usize>,
+}
+
+impl Slice {
+    /// Whether others must read now. Sending costs the same for one collected event or many. So finding the
+    /// watchers of more events may take as long as sending will.
+    fn is_full(&self) -> bool {
+        let further = |work| COLLECTING + self.finding.min(work / EVENTS);
+        self.changes + self.finding >= SLICE + self.waiting.map_or(0, further)
+    }
+}
+
+/// A transaction that the tree has.
+struct Changed {
+    applied: Applied,
+    /// The record of the reply, if that is long.
+    long_record: Option<Vec<u8>>,
+    /// Number of events, counted for each watcher.
+    events: usize,
+    /// The work for finding their watchers, in changes.
+    finding: usize,
+}
+
+impl Committed<'_> {
+    /// The session that can be slowed down if the transaction causes too many events.
+    fn writer(&self) -> Option<SessionId> {
+        let goes_on = !matches!(self.txn, Txn::CloseSession(_));
+        Some(self.header.session).filter(|session| *session != SessionId::NONE && goes_on)
+    }
 }
 
 impl Node {
@@ -92,9 +134,47 @@ impl Node {
         if !serves && !self.owes_snapshot() {
             return;
         }
+        let (config, pool) = (self.config.clone(), self.shared_events.clone());
+        let collector = Collector::new(clients, &config, &pool);
+        let goes_on = self.apply_queue(now, &mut collector.guard(access), watches, &collector);
+        collector.send();
+        self.charge_events(now, &collector);
+        if !goes_on {
+            return;
+        }
+        if self.starting {
+            self.start_service(now, access.tree(), clients);
+            // Some of the requests that waited may be answered at once.
+            return self.apply_committed(now, access, watches, clients);
+        }
+        if self.owes_snapshot() {
+            self.take_snapshot(access.tree());
+        }
+        let tree = access.tree();
+        if tree.is_cleared() && tree.last_zxid() == self.peer.last() {
+            self.peer.set_written(written(tree));
+        }
+        if self.turns.has_line() {
+            self.give_turn(now, tree);
+            self.follow_up(now);
+        }
+        self.keep_pace(now);
+        self.wait_for_watchers(now, clients);
+        self.try_stop(now);
+    }
+
+    /// Works through the queue, as far as that is committed. Returns `false` if the state has turned out to be wrong.
+    fn apply_queue(
+        &mut self,
+        now: Now,
+        access: &mut impl Exclusive,
+        watches: &impl Watches,
+        clients: &Collector<'_, impl Clients>,
+    ) -> bool {
+        let serves = self.starting || self.service == Service::Open;
         let is_member = self.peer.is_member();
         let mut ahead = 0;
-        let mut changes = 0;
+        let mut slice = Slice::default();
         loop {
             if serves {
                 self.complete_syncs(now, access.tree(), watches, clients);
@@ -108,9 +188,10 @@ impl Node {
                 self.is_interrupted = true;
                 break;
             }
-            if changes >= SLICE {
-                changes = 0;
+            if slice.is_full() {
                 access.apart(|| ());
+                self.charge_events(now, clients);
+                slice = Slice::default();
             }
             if ahead == 0 {
                 ahead = self.look_ahead(access.tree());
@@ -138,7 +219,8 @@ impl Node {
                         // The entry was decodable when it was queued.
                         Err(error) => {
                             let broken = Broken::Unreadable(header.zxid, error);
-                            return self.outputs.push_back(Output::Broken(broken));
+                            self.outputs.push_back(Output::Broken(broken));
+                            return false;
                         }
                     };
                     let committed = Committed {
@@ -147,15 +229,18 @@ impl Node {
                         origin,
                     };
                     let size = access.tree().approximate_data_size();
-                    let events = self.apply(now, committed, access, watches, clients);
+                    let finding = self.apply(now, committed, access, watches, clients);
                     let lists = access.tree().return_lists();
                     self.turns.applied(now.time, &entry);
                     if is_member {
                         self.pace.count(now.time, &header, &entry);
                     }
-                    changes += TXN + len(&txn) + events / EVENTS + freeing(size, access.tree());
+                    slice.waiting = clients.settle();
+                    slice.finding += finding;
+                    slice.changes += TXN + len(&txn) + freeing(size, access.tree());
+                    slice.changes += self.charge_events(now, clients);
                     if !self.compare_digest(now, header.zxid, digest, access.tree()) {
-                        return;
+                        return false;
                     }
                     if !lists.is_empty() {
                         access.apart(|| drop((txn, lists)));
@@ -190,25 +275,19 @@ impl Node {
                 Queued::Lost { session, client } => self.lose_request(clients, session, client),
             }
         }
-        if self.starting {
-            self.start_service(now, access.tree(), clients);
-            // Some of the requests that waited may be answered at once.
-            return self.apply_committed(now, access, watches, clients);
+        true
+    }
+
+    /// Charges the writers for the events that were sent since the last call. Returns the work for these, in changes.
+    fn charge_events(&mut self, now: Now, collector: &Collector<'_, impl Clients>) -> usize {
+        let work = collector.take_work();
+        if work > 0 {
+            self.slow_watchers.worked(work);
+            for (session, flood) in collector.take_floods() {
+                self.slow_watchers.charge(now.time, session, flood);
+            }
         }
-        if self.owes_snapshot() {
-            self.take_snapshot(access.tree());
-        }
-        let tree = access.tree();
-        if tree.is_cleared() && tree.last_zxid() == self.peer.last() {
-            self.peer.set_written(written(tree));
-        }
-        if self.turns.has_line() {
-            self.give_turn(now, tree);
-            self.follow_up(now);
-        }
-        self.keep_pace(now);
-        self.wait_for_watchers(now, clients);
-        self.try_stop(now);
+        work / EVENTS
     }
 
     /// Prefetches the znodes of the next transactions. Returns their number, at least one.
@@ -228,15 +307,15 @@ impl Node {
         count.max(1)
     }
 
-    /// Applies a transaction, answers the request that caused it, and tells those who watch. Returns the
-    /// number of events that were sent last, while nobody could read.
+    /// Applies a transaction, answers the request that caused it, and collects the events. Returns the
+    /// work for finding their watchers, in changes.
     fn apply(
         &mut self,
         now: Now,
         mut committed: Committed<'_>,
         access: &mut impl Exclusive,
         watches: &impl Watches,
-        clients: &impl Clients,
+        clients: &Collector<'_, impl Clients>,
     ) -> usize {
         let Committed { header, txn, .. } = committed;
         let session = header.session;
@@ -247,15 +326,15 @@ impl Node {
             Some((waiting.client, waiting.request.op))
         });
         committed.origin = origin;
-        let (applied, long_record, mut events) =
-            self.change_tree(&committed, access, watches, clients);
+        let Changed {
+            applied,
+            long_record,
+            events,
+            finding,
+        } = self.change_tree(&committed, access, watches, clients);
         let tree = access.tree();
         for passed in passed {
-            events.tell_first(passed.client, &self.config, clients);
             self.complete_passed(&passed, now, tree, watches, clients);
-        }
-        if let Some((client, _)) = origin {
-            events.tell_first(client, &self.config, clients);
         }
         if header.cxid != Xid(0) && !is_moved(txn) {
             self.clock.asked(session, origin.is_some());
@@ -291,7 +370,6 @@ impl Node {
                 }
                 self.global_ended(session);
                 if let Some(client) = self.clock.remove(session) {
-                    events.tell_first(client, &self.config, clients);
                     let reason = CloseReason::SessionExpired(session);
                     clients.with(client, |c| c.close(reason));
                 }
@@ -322,20 +400,11 @@ impl Node {
         if let Some(record) = long_record {
             self.keep_buffer(record);
         }
-        if let Some((client, _)) = origin
-            && events.are_many()
-        {
-            clients.hurry(client);
-        }
-        let told = events.count();
-        events.tell(&self.config, clients);
-        if session != SessionId::NONE && !matches!(txn, Txn::CloseSession(_)) {
-            if let Some(flood) = events.flood() {
-                self.slow_watchers.charge(now.time, session, flood);
-            }
-            if let Some(events) = events.many_sent().filter(|_| origin.is_none()) {
-                self.slow_watchers.charge_remote(now.time, session, events);
-            }
+        match (origin, committed.writer()) {
+            _ if events < MANY => {}
+            (Some((client, _)), _) => clients.prefer(client),
+            (None, Some(writer)) => self.slow_watchers.charge_remote(now.time, writer, events),
+            (None, None) => {}
         }
         self.refuse_due(session, now, tree, watches, clients);
         self.count_towards_snapshot(tree);
@@ -346,24 +415,24 @@ impl Node {
             self.snapshot_is_required = true;
             self.outputs.push_back(Output::Restored(header.zxid));
         }
-        told
+        finding
     }
 
-    /// Applies a transaction to the tree, and counts it. Also returns the record of the reply if
-    /// that is long, and the events. Very many events are sent already.
+    /// Applies a transaction to the tree, and counts it. Gives its events to the collector, which sends
+    /// very many in slices right away.
     fn change_tree(
         &mut self,
         committed: &Committed<'_>,
         access: &mut impl Exclusive,
         watches: &impl Watches,
-        clients: &impl Clients,
-    ) -> (Applied, Option<Vec<u8>>, Events) {
+        clients: &Collector<'_, impl Clients>,
+    ) -> Changed {
         let Committed { header, txn, .. } = committed;
-        let mut events = Events::new(header.zxid);
+        let mut events = Events::default();
         let audits = self.config.audit && matches!(txn, Txn::CloseSession(_));
         let with_ttl = access.tree().ttl_znodes_count();
         let mut progress = Progress::default();
-        let mut changes = 0;
+        let (mut changes, mut finding) = (0, 0);
         // Work since others could read, in changes.
         let work = Cell::new(0);
         let mut note = |change: Change<'_>| {
@@ -376,7 +445,8 @@ impl Node {
                     outcome: Outcome::Success,
                 }));
             }
-            let watchers = events.note(change, &self.config, watches);
+            let watchers = events.note(header.zxid, change, &self.config, watches, &mut self.noted);
+            finding += watchers / WATCHERS;
             work.set(work.get() + watchers / WATCHERS);
         };
         let applied = loop {
@@ -406,11 +476,13 @@ impl Node {
             true => access.apart(|| self.pending.applied(header.zxid)),
             false => self.pending.applied(header.zxid),
         }
-        for (kind, watchers) in events.watched() {
-            self.noted.watched(kind, watchers);
-        }
-        if may_pause && events.count() > self.config.events_at_once {
-            events.tell_in_slices(&self.config, clients, access);
+        let count = events.count();
+        // Many writes for the same thousands of watchers would each go through all of them.
+        let joins_next =
+            || self.has_applicable() && events.have_lasting_watchers() && clients.may_wait(&events);
+        match may_pause && clients.takes_long(&events) && !joins_next() {
+            true => clients.send_in_slices(events, committed.writer(), access),
+            false => clients.add(events, committed.writer()),
         }
         let tree = access.tree();
         tree.finish(header);
@@ -421,7 +493,12 @@ impl Node {
         if tree.config().digest {
             self.digests.applied(header.zxid, || tree.digest());
         }
-        (applied, long_record, events)
+        Changed {
+            applied,
+            long_record,
+            events: count,
+            finding,
+        }
     }
 
     pub(crate) fn view<'a, W>(&'a self, now: Now, tree: &'a Tree, watches: &'a W) -> View<'a, W> {

@@ -46,7 +46,7 @@ pub struct NodeConfig {
     /// Bytes waiting to be sent to one client at which further output that it may not expect closes
     /// its connection. No multiRead gets a longer answer.
     pub output_limit: usize,
-    /// Most watch events that are sent before others may read the tree.
+    /// Most watch events that are sent before others may read the tree. Events that connections share count as one for each.
     pub events_at_once: usize,
     /// Whether an ensemble may be left with one voter (`standaloneEnabled=false`).
     pub may_shrink_to_one: bool,

@@ -15,6 +15,7 @@
 //! Therefore an event always comes before the data that it announces.
 
 mod answers;
+mod buffer;
 mod dialect;
 mod handshake;
 mod identities;
@@ -27,10 +28,11 @@ mod unanswered;
 mod watching;
 mod writing;
 
+pub use buffer::OutputBuffer;
 pub use handshake::Connect;
 pub use reason::CloseReason;
 pub use stats::ConnectionStats;
-pub(crate) use watching::Lag;
+pub(crate) use watching::{Frames, Lag};
 
 use crate::audit::{Audit, Audited};
 use crate::auth::{self, Exchange};
@@ -131,7 +133,7 @@ pub struct Connection {
     looking_back: Option<Box<LookingBack>>,
     /// Whether the next frame has to wait until all requests before it are answered.
     is_patient: bool,
-    output: Vec<u8>,
+    output: OutputBuffer,
     /// Bytes of events in the output, or more: sent events are not subtracted at once.
     events: usize,
     /// The transaction of the latest event.
@@ -167,7 +169,7 @@ impl Connection {
             unanswered: Unanswered::default(),
             looking_back: None,
             is_patient: false,
-            output: Vec::new(),
+            output: OutputBuffer::default(),
             events: 0,
             told: Zxid::ZERO,
             lag: Lag::No,
@@ -333,8 +335,14 @@ impl Connection {
         }
     }
 
-    /// The output buffer, to be sent.
+    /// The output in one piece, to be sent. Copies the events that are shared with other connections.
     pub fn output(&mut self) -> &mut Vec<u8> {
+        self.output.joined()
+    }
+
+    /// The output in its pieces, to be sent without copying.
+    #[inline]
+    pub fn buffer(&mut self) -> &mut OutputBuffer {
         &mut self.output
     }
 
@@ -537,7 +545,7 @@ impl Connection {
 
     /// Closes the connection because `waiting` bytes are too many, and drops them.
     fn cut_off(&mut self, waiting: usize) {
-        self.output = Vec::new();
+        self.output = OutputBuffer::default();
         self.close(CloseReason::OutputLimit(waiting));
     }
 
@@ -557,7 +565,7 @@ impl Connection {
             zxid,
             err: code.wire(),
         };
-        encode_reply(header, &mut self.output, |_| {});
+        encode_reply(header, self.output.tail(), |_| {});
         self.stats.sent += 1;
     }
 }

@@ -26,6 +26,8 @@ const PART: usize = 48;
 const WRITE: usize = 6 << 10;
 /// Weight of an event for one watcher, without the bytes of its path.
 pub(crate) const EVENT: usize = 1000;
+/// With fewer persistent and recursive watches at a server, their events add little to the time of a write.
+pub(crate) const FEW_WATCHES: usize = 8;
 /// Most weight for the events of one write.
 const MOST_EVENTS: u32 = 32 << 20;
 /// Most ephemeral znodes of a session by which the events of all are estimated.
@@ -52,10 +54,21 @@ pub fn weight(op: OpCode, record: &[u8], more: usize) -> usize {
     }
 }
 
-/// Returns the [`weight`] of the events that a write will cause for persistent and recursive watches. Long writes
-/// are not searched, because they take turns anyway.
+/// Returns the [`weight`] of the events that a write will cause for persistent and recursive watches, and for crowds
+/// of others. Long writes are not searched, because they take turns anyway.
 pub(crate) fn of_events(op: OpCode, record: &[u8], watches: &WatchTable) -> u32 {
-    let of_change = |kind, path: &str| watches.lasting_for(kind, path) * (EVENT + path.len());
+    let has_lasting = watches.lasting_count() >= FEW_WATCHES;
+    if !has_lasting && !watches.may_have_crowd() {
+        return 0;
+    }
+    let of_change = |kind, path: &str| {
+        let lasting = if has_lasting {
+            watches.lasting_for(kind, path)
+        } else {
+            0
+        };
+        (lasting + watches.crowd_for(kind, path)) * (EVENT + path.len())
+    };
     let of_single = |kind| {
         let path = named_path(op, record).and_then(|path| str::from_utf8(path).ok());
         path.map_or(0, |path| of_change(kind, path))

@@ -22,6 +22,7 @@ use crate::config::NodeConfig;
 use crate::connection::ClientId;
 use crate::digest_log::DigestLog;
 use crate::effort;
+use crate::events::Pool;
 use crate::forwarding::Forwarding;
 use crate::forwarding::SyncOf;
 use crate::local_sessions::LocalSessions;
@@ -111,7 +112,7 @@ pub(crate) enum Queued {
 ///    [`Node::handle_timeout`].
 /// 4. Send the output of connections.
 pub struct Node {
-    pub(crate) config: NodeConfig,
+    pub(crate) config: Arc<NodeConfig>,
     /// Reason why the storage cannot be written to.
     pub(crate) failure: Option<String>,
     pub(crate) peer: Peer,
@@ -138,6 +139,8 @@ pub struct Node {
     pub(crate) turns: Turns,
     pub(crate) pace: Pace,
     pub(crate) slow_watchers: SlowWatchers,
+    /// The events that several connections still have to send.
+    pub(crate) shared_events: Pool,
     /// Syncs of this learner that the leader has answered, each with the zxid committed by then.
     pub(crate) answered_syncs: VecDeque<(Zxid, SyncOf)>,
     /// Clients that resume a session at this learner.
@@ -277,6 +280,7 @@ impl Node {
             turns: Turns::default(),
             pace: Pace::default(),
             slow_watchers: SlowWatchers::default(),
+            shared_events: Pool::default(),
             answered_syncs: VecDeque::new(),
             resuming: BTreeMap::new(),
             revalidations: Revalidations::default(),
@@ -305,7 +309,7 @@ impl Node {
             random: config.seed | 1,
             configured: None,
             outputs: VecDeque::new(),
-            config,
+            config: Arc::new(config),
         };
         node.draw_snapshot_thresholds();
         node

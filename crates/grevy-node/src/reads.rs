@@ -465,7 +465,7 @@ fn set_watches<W: Watches>(caller: &mut Caller<'_>, request: &SetWatches2<'_>, v
     restore_watches(*id, ids, request, view, &mut |kind, path| {
         let before = output.len();
         encode_notification(Zxid(-1), kind, path, output);
-        stats.count_event(output.len() - before);
+        stats.count_events(1, output.len() - before);
     });
 }
 

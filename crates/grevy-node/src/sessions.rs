@@ -34,10 +34,14 @@ const REST: Duration = Duration::from_micros(2);
 /// Number of watch events in one call from which on the next call waits. Calls could follow each other faster than
 /// their events are sent.
 const SOME_EVENTS: usize = 1_000;
-/// Number of watch events that end a call.
-const MANY_EVENTS: usize = 8_000;
+/// Number of watch events that end a call. Smaller calls would take longer in all: each sends to every watcher.
+const MANY_EVENTS: usize = if cfg!(debug_assertions) {
+    8_000
+} else {
+    128_000
+};
 /// The wait of the next call for each event.
-const EVENT_REST: Duration = Duration::from_nanos(500);
+const EVENT_REST: Duration = Duration::from_nanos(150);
 
 /// A client that resumes a session at a learner.
 #[derive(Debug, Clone, Copy)]

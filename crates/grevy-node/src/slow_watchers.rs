@@ -65,7 +65,12 @@ impl SlowWatchers {
 
     /// Whether the next beat is due by the work that was done. The node's time stands still while it applies.
     pub fn is_overdue(&self) -> bool {
-        self.overload.is_behind()
+        self.overload.is_overdue()
+    }
+
+    /// Notes work that was done for events, in short ones.
+    pub fn worked(&mut self, work: usize) {
+        self.overload.worked(work);
     }
 
     /// Charges a session for the events of a transaction that wait for lagging watchers.

@@ -30,6 +30,7 @@ use memory::Share;
 use pages::PathId;
 use path::Paths;
 use path_set::PathSet;
+use watches::Watches;
 
 /// The id of a connection that watches. Once the connection has no watches left, the id may be
 /// reused for another connection.
@@ -218,6 +219,20 @@ impl WatchTable {
         path: &str,
         emit: &mut dyn FnMut(WatcherId, EventType, &str),
     ) {
+        self.trigger_together(kind, path, &mut |watchers, event, path| {
+            for watcher in watchers {
+                emit(watcher, event, path);
+            }
+        });
+    }
+
+    /// Like [`WatchTable::trigger`], but calls `emit` once for each event, with all its watchers.
+    pub fn trigger_together(
+        &mut self,
+        kind: ChangeKind,
+        path: &str,
+        emit: &mut dyn FnMut(Vec<WatcherId>, EventType, &str),
+    ) {
         if self.watchers.is_empty() {
             return;
         }
@@ -226,50 +241,52 @@ impl WatchTable {
             ChangeKind::DataChanged => (EventType::NodeDataChanged, IN_DATA_TABLE),
             ChangeKind::Deleted => (EventType::NodeDeleted, IN_DATA_TABLE | IN_CHILD_TABLE),
         };
-        let id = self.paths.find(path);
-        let above = self.recursive_above(path);
-        if above.is_empty() {
-            if let Some(id) = id {
-                self.fire(id, wanted, &mut |watcher| emit(watcher, event, path));
-            }
-        } else {
-            let mut hearers = above;
-            if let Some(id) = id {
-                self.fire(id, wanted, &mut |watcher| hearers.push(watcher));
-            }
-            hearers.sort_unstable();
-            hearers.dedup();
-            for watcher in hearers {
-                emit(watcher, event, path);
-            }
+        let mut hearers = Vec::new();
+        let mut lists = 0;
+        for id in self.paths.recursive_above(path) {
+            append_watchers(self.paths.watches(id), RECURSIVE, &mut hearers);
+            lists += 1;
         }
+        if let Some(id) = self.paths.find(path) {
+            lists += usize::from(self.fire(id, wanted, &mut hearers));
+        }
+        if lists > 1 {
+            // This sort merges lists that are in order already.
+            hearers.sort();
+            hearers.dedup();
+        }
+        if !hearers.is_empty() {
+            emit(hearers, event, path);
+        }
+        let mut hearers = Vec::new();
         if kind != ChangeKind::DataChanged
             && let Some(parent) = parent(path)
             && let Some(id) = self.paths.find(parent)
+            && self.fire(id, IN_CHILD_TABLE, &mut hearers)
         {
-            self.fire(id, IN_CHILD_TABLE, &mut |watcher| {
-                emit(watcher, EventType::NodeChildrenChanged, parent);
-            });
+            emit(hearers, EventType::NodeChildrenChanged, parent);
         }
     }
 
-    /// Calls `hear` for each watcher of the path with a mode in `wanted`, and removes those of the
-    /// watches that fire once.
-    fn fire(&mut self, id: PathId, wanted: Modes, hear: &mut dyn FnMut(WatcherId)) {
-        let spent = wanted & (DATA | CHILD);
+    /// Adds the path's watchers with a mode in `wanted` to `hearers`, and removes those of the
+    /// watches that fire once. Returns whether there are such watchers.
+    fn fire(&mut self, id: PathId, wanted: Modes, hearers: &mut Vec<WatcherId>) -> bool {
+        let found = append_watchers(self.paths.watches(id), wanted, hearers);
+        let spent = found & (DATA | CHILD);
+        if spent != 0 {
+            self.spend(id, spent);
+        }
+        found != 0
+    }
+
+    /// Removes the watches with a mode in `spent` from a path.
+    fn spend(&mut self, id: PathId, spent: Modes) {
         let len = self.paths.path(id).len();
-        let mut changed = false;
         let watches = self.paths.watches_mut(id);
         for watch in watches.as_mut_slice() {
-            let old = watch.modes;
-            if old & wanted == 0 {
-                continue;
-            }
-            hear(watch.watcher);
-            let new = old & !spent;
+            let (old, new) = (watch.modes, watch.modes & !spent);
             if new != old {
                 watch.modes = new;
-                changed = true;
                 self.in_data_table -= lost(old, new, IN_DATA_TABLE);
                 self.in_child_table -= lost(old, new, IN_CHILD_TABLE);
                 if new == 0 {
@@ -278,20 +295,8 @@ impl WatchTable {
                 }
             }
         }
-        if changed {
-            watches.drop_empty();
-            self.paths.free_if_unwatched(id);
-        }
-    }
-
-    /// The watchers with a recursive watch on an ancestor of `path`.
-    fn recursive_above(&self, path: &str) -> Vec<WatcherId> {
-        let ids = self.paths.recursive_above(path);
-        let watches = ids.flat_map(|id| self.paths.watches(id).as_slice());
-        watches
-            .filter(|watch| watch.modes & RECURSIVE != 0)
-            .map(|watch| watch.watcher)
-            .collect()
+        watches.drop_empty();
+        self.paths.free_if_unwatched(id);
     }
 
     /// Updates the counts when an entry's bits change.
@@ -313,6 +318,24 @@ impl WatchTable {
         let len = self.paths.path(id).len();
         forget(&mut self.watchers, watcher, id, len);
     }
+}
+
+/// Appends the watchers with a mode in `wanted`. Returns the modes in `wanted` that were found.
+fn append_watchers(watches: &Watches, wanted: Modes, hearers: &mut Vec<WatcherId>) -> Modes {
+    let watches = watches.as_slice();
+    let (count, found) = watches.iter().fold((0, 0), |(count, found), watch| {
+        let modes = watch.modes & wanted;
+        (count + usize::from(modes != 0), found | modes)
+    });
+    // Most often, all or none are wanted. Copying all needs no branch for each.
+    if count == watches.len() {
+        hearers.extend(watches.iter().map(|watch| watch.watcher));
+    } else if count > 0 {
+        hearers.reserve(count);
+        let wanted = watches.iter().filter(|watch| watch.modes & wanted != 0);
+        hearers.extend(wanted.map(|watch| watch.watcher));
+    }
+    found
 }
 
 /// Removes a path of `len` bytes from those of a watcher.

@@ -83,7 +83,7 @@ impl Connection {
             id: self.id,
             session: self.session().unwrap_or(SessionId::NONE),
             ids: &self.ids,
-            output: &mut self.output,
+            output: self.output.tail(),
             stats: &mut self.stats,
             speaks: &mut self.speaks,
             looked_at: 0,
@@ -150,7 +150,7 @@ impl Connection {
         };
         let Submitted { xid, op, .. } = request;
         let before = self.output.len();
-        encode_reply(header, &mut self.output, |out| {
+        encode_reply(header, self.output.tail(), |out| {
             let start = out.len();
             if code == ErrorCode::Ok {
                 record(out);

@@ -119,7 +119,7 @@ impl Connection {
     }
 
     fn send_connect_response(&mut self, response: &ConnectResponse, read_only: bool) {
-        frame(&mut self.output, |out| {
+        frame(self.output.tail(), |out| {
             response.encode(out);
             if self.read_only_byte {
                 read_only.encode(out);

@@ -4,7 +4,7 @@
 //! gets everything in the order in which it happened.
 
 use super::notebook::Answered;
-use super::{Action, CloseReason, Connection, View};
+use super::{Action, Connection, Frames, View};
 use crate::config::NodeConfig;
 use crate::missed::{Ask, Found, PastEvent};
 use crate::reads;
@@ -140,7 +140,7 @@ impl Connection {
         }
         let events_len = self.output.len() - before + back.held.len();
         let header = ReplyHeader::ok(back.xid, back.zxid);
-        encode_reply(header, &mut self.output, |out| {
+        encode_reply(header, self.output.tail(), |out| {
             if back.is_asked {
                 let event = |event: &'_ Arc<PastEvent>| MissedEvent {
                     zxid: event.zxid,
@@ -165,29 +165,28 @@ impl Connection {
             answer: self.output.len() - before,
         };
         self.note(answered, 0);
-        self.output.extend_from_slice(&back.held);
+        self.output.tail().extend_from_slice(&back.held);
         self.events = self.events.min(before) + events_len;
     }
 
     fn append_event(&mut self, zxid: Zxid, kind: EventType, path: &str) {
         let before = self.output.len();
-        encode_notification(zxid, kind, path, &mut self.output);
-        self.stats.count_event(self.output.len() - before);
+        encode_notification(zxid, kind, path, self.output.tail());
+        self.stats.count_events(1, self.output.len() - before);
     }
 
-    /// Keeps an event back while the log is being searched. Returns whether that is so.
-    pub(super) fn hold_event(&mut self, frame: &[u8], limit: usize) -> bool {
+    /// Keeps events back while the log is being searched. Returns whether that is so.
+    pub(super) fn hold_events(&mut self, frames: Frames<'_>, limit: usize) -> bool {
         let Some(back) = &mut self.looking_back else {
             return false;
         };
         let waiting = back.held.len();
         if waiting > limit {
-            self.output = Vec::new();
-            self.close(CloseReason::OutputLimit(waiting));
+            self.cut_off(waiting);
             return true;
         }
-        back.held.extend_from_slice(frame);
-        self.stats.count_event(frame.len());
+        back.held.extend_from_slice(frames.bytes);
+        self.stats.count_events(frames.count, frames.bytes.len());
         true
     }
 }

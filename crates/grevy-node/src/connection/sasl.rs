@@ -64,7 +64,7 @@ impl Connection {
             zxid: Zxid::ZERO,
             err: code.wire(),
         };
-        encode_reply(header, &mut self.output, |out| token.encode(out));
+        encode_reply(header, self.output.tail(), |out| token.encode(out));
         self.stats.sent += 1;
     }
 }

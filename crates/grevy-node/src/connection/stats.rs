@@ -59,10 +59,10 @@ impl ConnectionStats {
         }
     }
 
-    /// Counts an event that is sent as a frame of `frame` bytes.
-    pub(crate) fn count_event(&mut self, frame: usize) {
-        self.sent += 1;
-        self.event_bytes += (frame as u64).saturating_sub(4);
+    /// Counts events whose frames have so many `bytes` together.
+    pub(crate) fn count_events(&mut self, count: usize, bytes: usize) {
+        self.sent += count as u64;
+        self.event_bytes += bytes.saturating_sub(4 * count) as u64;
     }
 
     pub(super) fn count_reply(

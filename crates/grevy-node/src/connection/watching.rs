@@ -1,6 +1,8 @@
 //! A connection as the receiver of watch events.
 
 use super::{Connection, State};
+use crate::events::SharedFrames;
+use alloc::sync::Arc;
 use grevy_proto::Zxid;
 
 /// Bytes of waiting events from which on a watcher may lag. After each as many, the shell is asked anew.
@@ -16,32 +18,46 @@ pub(crate) enum Lag {
     Unknown,
 }
 
+/// Watch events as whole frames.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Frames<'a> {
+    pub bytes: &'a [u8],
+    /// The same bytes, if they need not be copied.
+    pub shared: Option<&'a Arc<SharedFrames>>,
+    /// Number of events.
+    pub count: usize,
+    /// The transaction of the last event.
+    pub zxid: Zxid,
+}
+
 impl Connection {
-    /// Sends a watch event of the transaction `zxid`, given as a whole frame. Closes the connection if
-    /// more than `limit` bytes of events wait; answers do not count, because the client has asked for
-    /// them.
-    pub(crate) fn send_event(&mut self, zxid: Zxid, frame: &[u8], limit: usize) {
+    /// Sends watch events. Closes the connection if more than `limit` bytes of events wait; answers do
+    /// not count, because the client has asked for them.
+    pub(crate) fn send_events(&mut self, frames: Frames<'_>, limit: usize) {
         if !matches!(self.state, State::Open(_)) {
             self.lag = Lag::No;
             return;
         }
-        self.told = zxid;
-        if self.hold_event(frame, limit) {
+        self.told = frames.zxid;
+        if self.hold_events(frames, limit) {
             return;
         }
         let before = self.events.min(self.output.len());
         if before > limit {
             return self.cut_off(before);
         }
-        let after = before + frame.len();
+        let after = before + frames.bytes.len();
         if after < STEP {
             self.lag = Lag::No;
         } else if after / STEP > before / STEP {
             self.lag = Lag::Unknown;
         }
         self.events = after;
-        self.output.extend_from_slice(frame);
-        self.stats.count_event(frame.len());
+        match frames.shared {
+            Some(shared) => self.output.share(shared.clone()),
+            None => self.output.tail().extend_from_slice(frames.bytes),
+        }
+        self.stats.count_events(frames.count, frames.bytes.len());
     }
 
     pub(crate) fn lag(&self) -> Lag {

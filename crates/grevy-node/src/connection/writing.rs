@@ -6,8 +6,6 @@ use crate::effort;
 use crate::watches::Watches;
 use grevy_proto::OpCode;
 
-/// With fewer persistent and recursive watches at a server, events add little to the time of a write.
-const FEW_WATCHES: usize = 8;
 /// Number of single writes behind unanswered ones that do not lock the watches after a write has found few.
 const SKIPPED: u8 = 15;
 
@@ -94,9 +92,10 @@ impl Connection {
     }
 }
 
-/// Returns the weight of a write's events; `None` if the server has few watches.
+/// Returns the weight of a write's events; `None` if the weight is 0 and the server has few lasting watches.
 fn events_weight(op: OpCode, record: &[u8], watches: &impl Watches) -> Option<u32> {
     watches.with(|table| {
-        (table.lasting_count() >= FEW_WATCHES).then(|| effort::of_events(op, record, table))
+        let weight = effort::of_events(op, record, table);
+        (weight > 0 || table.lasting_count() >= effort::FEW_WATCHES).then_some(weight)
     })
 }

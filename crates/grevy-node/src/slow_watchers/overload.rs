@@ -25,6 +25,8 @@ pub(super) struct Overload {
     writers: BTreeMap<SessionId, Writer>,
     /// Events since the last beat.
     events: usize,
+    /// Work for all events since the last beat, in short ones. `None` unless that beat has found too many.
+    work: Option<usize>,
     /// Beats since the last one with too many events.
     calm_beats: u8,
 }
@@ -53,8 +55,19 @@ impl Overload {
     }
 
     /// Whether there were more events since the last beat than can be sent in a beat.
-    pub fn is_behind(&self) -> bool {
+    fn is_behind(&self) -> bool {
         self.events >= EVENTS_IN_BEAT
+    }
+
+    /// Whether writers must be held back now. The request is repeated only after the work of a beat, because each beat
+    /// ends the collecting of events.
+    pub fn is_overdue(&self) -> bool {
+        self.is_behind() && self.work.is_none_or(|work| work >= EVENTS_IN_BEAT)
+    }
+
+    /// Counts work that was done for events, in short ones.
+    pub fn worked(&mut self, more: usize) {
+        self.work = self.work.map(|work| work + more);
     }
 
     /// Counts the events of one write.
@@ -72,6 +85,7 @@ impl Overload {
     pub fn beat(&mut self) -> Verdict {
         let is_behind = self.is_behind();
         self.events = 0;
+        self.work = is_behind.then_some(0);
         if is_behind {
             self.calm_beats = 0;
             return Verdict::Hold(self.hold_largest());
@@ -125,6 +139,18 @@ mod tests {
         assert_eq!(after(&[1; 100]).beat(), Verdict::Hold(vec![]));
         let held = vec![SessionId(0), SessionId(2)];
         assert_eq!(after(&[100, 5, 20]).beat(), Verdict::Hold(held));
+    }
+
+    #[test]
+    fn a_hold_is_asked_for_at_once_and_again_after_the_work_of_a_beat() {
+        let mut overload = after(&[100]);
+        assert!(overload.is_overdue());
+        overload.beat();
+        overload.count(SessionId(0), 10 * EVENTS_IN_BEAT);
+        overload.worked(EVENTS_IN_BEAT - 1);
+        assert!(!overload.is_overdue());
+        overload.worked(1);
+        assert!(overload.is_overdue());
     }
 
     #[test]

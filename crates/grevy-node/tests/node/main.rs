@@ -9,6 +9,7 @@ mod digest;
 mod effort;
 mod elections;
 mod ensemble;
+mod events;
 mod everything;
 mod late_learners;
 mod limits;

@@ -47,6 +47,8 @@ pub struct World {
     pub halves: usize,
     /// The states that others could read between two transactions that were applied together.
     pub wholes: Vec<Zxid>,
+    /// The number of frames that all connections had got at each of these states, if a test asks for that.
+    pub frames_at_wholes: Option<Vec<u64>>,
 }
 
 /// Gives the node the tree, and notes when others may read it.
@@ -54,6 +56,8 @@ struct Interrupted<'a> {
     tree: &'a mut Tree,
     halves: &'a mut usize,
     wholes: &'a mut Vec<Zxid>,
+    frames_at_wholes: Option<&'a mut Vec<u64>>,
+    clients: &'a RefCell<BTreeMap<ClientId, Connection>>,
 }
 
 impl Exclusive for Interrupted<'_> {
@@ -64,10 +68,19 @@ impl Exclusive for Interrupted<'_> {
     fn apart<R>(&mut self, work: impl FnOnce() -> R) -> R {
         match self.tree.is_half_applied() {
             true => *self.halves += 1,
-            false => self.wholes.push(self.tree.last_zxid()),
+            false => {
+                self.wholes.push(self.tree.last_zxid());
+                if let Some(frames) = &mut self.frames_at_wholes {
+                    frames.push(frames_so_far(self.clients));
+                }
+            }
         }
         work()
     }
+}
+
+fn frames_so_far(clients: &RefCell<BTreeMap<ClientId, Connection>>) -> u64 {
+    clients.borrow().values().map(|it| it.stats().sent).sum()
 }
 
 /// Gives the node access to the connections, and records calls of `hurry`.
@@ -83,7 +96,7 @@ impl Clients for Connections<'_> {
 
     fn hurry(&self, client: ClientId) {
         let mut clients = self.clients.borrow_mut();
-        let outputs = clients.values_mut().map(Connection::output);
+        let outputs = clients.values_mut().map(Connection::buffer);
         let waiting = outputs.filter(|output| !output.is_empty()).count();
         self.hurried.borrow_mut().push((client, waiting));
     }
@@ -149,6 +162,7 @@ impl World {
             hurried: RefCell::default(),
             halves: 0,
             wholes: Vec::new(),
+            frames_at_wholes: None,
         }
     }
 
@@ -394,6 +408,17 @@ impl World {
         self.clients.with(client, |c| c.answer_waiting(view));
     }
 
+    /// The number of frames that all connections have got.
+    pub fn frames_so_far(&self) -> u64 {
+        frames_so_far(&self.clients)
+    }
+
+    /// Bytes of the client's output that are shared with others.
+    pub fn shared_output(&self, client: ClientId) -> usize {
+        let bytes = self.clients.with(client, |c| c.buffer().shared_len());
+        bytes.expect("a connection")
+    }
+
     pub fn take_output(&mut self, client: ClientId) -> Vec<u8> {
         let output = self.clients.with(client, |c| std::mem::take(c.output()));
         output.expect("a connection")
@@ -438,6 +463,8 @@ impl Shell for World {
             tree: &mut self.tree,
             halves: &mut self.halves,
             wholes: &mut self.wholes,
+            frames_at_wholes: self.frames_at_wholes.as_mut(),
+            clients: &self.clients,
         };
         self.node
             .apply_committed(self.now, &mut access, &self.watches, &connections);

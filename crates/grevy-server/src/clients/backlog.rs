@@ -60,6 +60,8 @@ pub struct Backlog {
     output: AtomicUsize,
     /// Connections that have a part of these.
     with_output: AtomicUsize,
+    /// Bytes of shared events, counted for each connection. They take time to send, but hardly any memory.
+    shared: AtomicUsize,
     connections: AtomicUsize,
     /// Connections that wait for room for a long answer, each with its expected bytes.
     line: Mutex<VecDeque<(ClientId, usize)>>,
@@ -86,9 +88,10 @@ impl Backlog {
     }
 
     /// Whether so many unsent bytes of one client are a reason to slow down the writers that add more. Few are enough
-    /// if all clients' output is on the way to making memory short.
+    /// if all clients together have much output.
     pub(crate) fn is_much(&self, unsent: usize) -> bool {
-        unsent > MUCH || unsent > SMALL && self.output.load(Ordering::Relaxed) > SHORT / 2
+        let all = || self.output.load(Ordering::Relaxed) + self.shared.load(Ordering::Relaxed);
+        unsent > MUCH || unsent > SMALL && all() > SHORT / 2
     }
 
     /// The bytes that slow clients take up, and the most that they may.
@@ -172,6 +175,8 @@ pub struct Held {
     output: usize,
     /// Answers to accepted reads that are not made yet.
     expected: usize,
+    /// Events that wait to be sent, and are shared with other connections.
+    shared: usize,
     input: usize,
     /// When the client last took or sent something while memory was taken up for it.
     progress: Time,
@@ -213,6 +218,15 @@ impl Held {
         recount(&backlog.output, &backlog.with_output, output);
         (self.output, self.expected) = new;
         self.count(backlog, before);
+    }
+
+    /// Records how many bytes of shared events wait to be sent.
+    pub(crate) fn shared(&mut self, backlog: &Backlog, bytes: usize) {
+        let before = std::mem::replace(&mut self.shared, counted(bytes));
+        if self.shared != before {
+            let more = self.shared.wrapping_sub(before);
+            backlog.shared.fetch_add(more, Ordering::Relaxed);
+        }
     }
 
     /// Records how many received bytes wait to be handled.
@@ -334,6 +348,15 @@ mod tests {
         assert_eq!(sizes.map(|it| backlog.is_much(it)), [false, false, true]);
         other.output(&backlog, SHORT, 0);
         assert_eq!(sizes.map(|it| backlog.is_much(it)), [false, true, true]);
+    }
+
+    #[test]
+    fn shared_events_slow_writers_down_and_do_not_make_memory_short() {
+        let (backlog, mut watcher) = (Backlog::default(), Held::default());
+        watcher.shared(&backlog, LIMIT);
+        assert!(backlog.is_much(SMALL + 1) && !backlog.is_short());
+        watcher.shared(&backlog, 0);
+        assert!(!backlog.is_much(SMALL + 1));
     }
 
     #[test]

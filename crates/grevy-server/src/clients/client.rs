@@ -10,6 +10,7 @@ mod cost;
 mod frames;
 mod hearing;
 mod memory;
+mod pieces;
 mod replies;
 mod serve;
 mod tls;
@@ -143,7 +144,7 @@ impl Wire {
 
     /// Bytes of the connection's output that are not sent or encrypted yet.
     fn unsent(&mut self) -> usize {
-        self.conn.output().len().saturating_sub(self.sent)
+        self.conn.buffer().len().saturating_sub(self.sent)
     }
 
     /// Counts the bytes of its requests under way. A closing connection has forgotten them, and nobody
@@ -164,18 +165,33 @@ impl Wire {
 
     /// Whether so much output waits that no more should be added while memory is short.
     fn has_large_output(&mut self) -> bool {
-        self.conn.output().len() > LARGE_OUTPUT
+        self.conn.buffer().len() > LARGE_OUTPUT
+    }
+
+    /// Writes once to a socket without TLS.
+    #[inline]
+    fn write_to(&mut self, socket: &TcpStream) -> io::Result<usize> {
+        let output = self.conn.buffer();
+        let Some(tail) = output.only_tail() else {
+            return pieces::write(output, &mut self.sent, |it| socket.try_write_vectored(it));
+        };
+        let written = socket.try_write(&tail[self.sent..])?;
+        self.sent += written;
+        Ok(written)
     }
 
     /// Moves the unsent output to a buffer of its own size, if the present one is far too large for it.
     fn drop_sent(&mut self) {
-        let output = self.conn.output();
-        if self.sent > output.len() / 2 || output.capacity() > output.len() * 2 {
-            let rest = output[self.sent..].to_vec();
-            output.clear();
-            replies::give_back(output);
-            *output = rest;
-            self.sent = 0;
+        let buffer = self.conn.buffer();
+        // Sending has not reached the tail if there are pieces before it.
+        let sent = buffer.only_tail().map_or(0, |_| self.sent);
+        let tail = buffer.tail();
+        if sent > tail.len() / 2 || tail.capacity() > tail.len() * 2 {
+            let rest = tail[sent..].to_vec();
+            tail.clear();
+            replies::give_back(tail);
+            *tail = rest;
+            self.sent -= sent;
         }
     }
 }
@@ -384,9 +400,16 @@ impl Client {
     /// Sends the output, from any thread. The task sends the rest if the socket does not take
     /// everything now.
     pub fn send_now(&self) {
+        self.send_counted();
+    }
+
+    /// Like [`Client::send_now`]. Returns the number of bytes that there were to send.
+    pub(super) fn send_counted(&self) -> usize {
         let Some(mut wire) = self.wire_soon() else {
-            return self.wake();
+            self.wake();
+            return 0;
         };
+        let unsent = wire.unsent();
         let sent = self.send(&mut wire);
         if sent == Ok(Sent::All) {
             // An idle connection holds no buffer.
@@ -396,6 +419,7 @@ impl Client {
         if sent != Ok(Sent::All) || has_more || wire.conn.closing().is_some() {
             self.wake();
         }
+        unsent
     }
 
     fn send(&self, wire: &mut Wire) -> Result<Sent, io::ErrorKind> {
@@ -405,13 +429,9 @@ impl Client {
         let mut has_sent = false;
         let parts = wire.parting.is_some() && self.begins_to_part(wire);
         while wire.has_output() {
-            let sent = wire.sent;
-            match self.socket.try_write(&wire.conn.output()[sent..]) {
+            match wire.write_to(&self.socket) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero),
-                Ok(n) => {
-                    wire.sent += n;
-                    has_sent = true;
-                }
+                Ok(_) => has_sent = true,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     wire.held.socket_is_full(has_sent, self.shared.clock.time());
                     if parts {
@@ -440,11 +460,11 @@ impl Client {
         let Some(tls) = &mut wire.tls else {
             return Ok(Sent::All);
         };
-        let before = wire.sent;
-        let result = tls.send(&self.socket, wire.conn.output(), &mut wire.sent);
+        let before = wire.conn.buffer().len().saturating_sub(wire.sent);
+        let result = tls.send(&self.socket, wire.conn.buffer(), &mut wire.sent);
         match result.map_err(|error| error.kind())? {
             Sent::Some => {
-                let has_sent = wire.sent > before;
+                let has_sent = wire.unsent() < before;
                 wire.held.socket_is_full(has_sent, self.shared.clock.time());
                 if parts {
                     self.cork(false);

@@ -8,6 +8,8 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// After this many connections, the thread serves its others.
 const TURN: usize = 16;
+/// Sending so many bytes takes as long as one more connection.
+const BYTES: usize = 16 << 10;
 
 /// Connections with something to send.
 pub type Batch = Vec<Arc<Client>>;
@@ -50,9 +52,9 @@ pub async fn send_all(mut batches: UnboundedReceiver<Batch>) {
     let mut turn = 0;
     while let Some(batch) = batches.recv().await {
         for client in batch {
-            client.send_now();
-            turn += 1;
-            if turn % TURN == 0 {
+            turn += 1 + client.send_counted() / BYTES;
+            if turn >= TURN {
+                turn = 0;
                 tokio::task::yield_now().await;
             }
         }

@@ -291,7 +291,7 @@ impl<'a> ClientAccess<'a> {
         let was_open = wire.conn.closing().is_none();
         let was_idle = !wire.has_output() && was_open;
         let before = *wire.conn.stats();
-        let output_before = wire.conn.output().len();
+        let output_before = wire.conn.buffer().len();
         wire.conn.lend_notebook(self.load.lend());
         let result = f(&mut wire.conn);
         let notebook = wire.conn.take_notebook();
@@ -300,7 +300,7 @@ impl<'a> ClientAccess<'a> {
             audit.changes(wire.conn.take_audited());
         }
         wire.count_under_way(&self.clients.intake);
-        let output = wire.conn.output().len().saturating_sub(output_before);
+        let output = wire.conn.buffer().len().saturating_sub(output_before);
         let is_open = wire.conn.closing().is_none();
         let is_idle = !wire.has_output() && is_open;
         let has_replies = wire.conn.stats().replies > before.replies;

@@ -129,6 +129,7 @@ impl Shared {
             self.clients.intake.end(&mut wire.under_way);
             client.leave_line(&mut wire);
             wire.held.output(&self.backlog, 0, 0);
+            wire.held.shared(&self.backlog, 0);
             if !wire.is_away {
                 wire.held.input(&self.backlog, 0);
             }

@@ -288,11 +288,7 @@ impl Client {
 
     /// The next frame, without its length.
     pub fn receive(&mut self) -> Vec<u8> {
-        let mut len = [0; 4];
-        self.stream.read_exact(&mut len).expect("a frame comes");
-        let mut answer = vec![0; i32::from_be_bytes(len) as usize];
-        self.stream.read_exact(&mut answer).expect("a whole frame");
-        answer
+        receive(&mut self.stream)
     }
 
     /// Reads until the server ends the connection.
@@ -343,4 +339,13 @@ fn everybody() -> Acl {
         perms: perms::ALL,
         id: Id::ANYONE,
     }
+}
+
+/// The next frame, without its length.
+pub fn receive(stream: &mut impl std::io::Read) -> Vec<u8> {
+    let mut len = [0; 4];
+    stream.read_exact(&mut len).expect("a frame comes");
+    let mut answer = vec![0; i32::from_be_bytes(len) as usize];
+    stream.read_exact(&mut answer).expect("a whole frame");
+    answer
 }

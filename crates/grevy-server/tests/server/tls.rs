@@ -1,6 +1,6 @@
 //! Clients that use TLS.
 
-use crate::client::{Client, connect_frame, request_frame, wait_for_end};
+use crate::client::{Client, connect_frame, receive, request_frame, wait_for_end};
 use crate::test_server::{NEIGHBOURS, PATIENCE, TestServer};
 use grevy_proto::{OpCode, Xid};
 use grevy_server::config::{self, Arguments, OnDisk};
@@ -84,15 +84,6 @@ impl Scene {
         receive(&mut stream);
         stream
     }
-}
-
-/// The next frame, without its length.
-fn receive(stream: &mut Stream) -> Vec<u8> {
-    let mut len = [0; 4];
-    stream.read_exact(&mut len).expect("a frame comes");
-    let mut answer = vec![0; i32::from_be_bytes(len) as usize];
-    stream.read_exact(&mut answer).expect("a whole frame");
-    answer
 }
 
 /// The client's identities as the server tells them.
@@ -236,6 +227,14 @@ fn large_answers_arrive_whole() {
         let answer = receive(&mut stream);
         assert!(answer.windows(data.len()).any(|part| part == data));
     }
+}
+
+#[test]
+fn shared_events_arrive_whole_and_in_order() {
+    let scene = Scene::new();
+    let server = TestServer::new("tls-events", &(scene.lines() + "forceSync=no\n"));
+    let mut watchers = [(); 16].map(|()| scene.session("alice", server.address));
+    crate::watchers::check_shared_events(&server, &mut watchers);
 }
 
 #[test]

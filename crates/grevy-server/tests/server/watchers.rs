@@ -1,13 +1,14 @@
 //! Tests busy writers whose znodes have slow watchers, or many.
 
-use crate::client::{Client, request_frame};
+use crate::client::{Client, receive, request_frame};
 use crate::ensemble::Ensemble;
 use crate::test_server::TestServer;
 use grevy_proto::multi::{MultiOp, encode_multi};
-use grevy_proto::request::SetData;
-use grevy_proto::{OpCode, Xid};
+use grevy_proto::reply::ReplyHeader;
+use grevy_proto::request::{SetData, WatchOf};
+use grevy_proto::{Decode as _, Encode as _, OpCode, Reader, Xid, Zxid};
 use grevy_server::clients::watch_limit::WatchLimit;
-use std::io::Write as _;
+use std::io::{Read, Write};
 use std::thread;
 use std::time::Duration;
 
@@ -47,14 +48,77 @@ fn a_slow_watcher_gets_all_events_of_a_writer_at_another_follower() {
     check_slow_watcher(ensemble.client(follower), ensemble.client(other));
 }
 
+/// Lets the watchers get 10 MB of shared events, which is more than their sockets take. A ping of each comes in between.
+/// Each watcher must then read all in order.
+pub fn check_shared_events<S: Read + Write>(server: &TestServer, watchers: &mut [S]) {
+    const WRITES: usize = 2000;
+    let path = format!("/{}", "p".repeat(5000));
+    let mut writer = Client::connect(server.address);
+    writer.create(&path, b"", 0);
+    let watch = WatchOf {
+        path: path.as_str().into(),
+        kind: 0,
+    };
+    let mut send_all = |frame: Vec<u8>| {
+        for watcher in &mut *watchers {
+            watcher.write_all(&frame).expect("the server takes it");
+        }
+    };
+    send_all(request_frame(Xid(1), OpCode::AddWatch, |out| {
+        watch.encode(out)
+    }));
+    let connections = server.parts.serving.clients.all();
+    let replies = || connections.iter().map(|it| it.wire().conn.stats().last_op);
+    let watching = || replies().filter(|op| *op == Some(OpCode::AddWatch)).count();
+    server.wait_until(|| watching() + 1 == connections.len(), "all watch");
+    let sets = Client::set_frame(&path, b"").repeat(10);
+    for round in 0..WRITES / 10 {
+        writer.stream.write_all(&sets).expect("the server takes it");
+        if round % 20 == 0 {
+            send_all(request_frame(Xid::PING, OpCode::Ping, |_| {}));
+        }
+        (0..10).for_each(|_| drop(writer.receive()));
+    }
+    let shared = connections
+        .iter()
+        .map(|it| it.wire().conn.buffer().shared_len());
+    assert!(shared.sum::<usize>() > 0);
+    for watcher in watchers {
+        let (mut events, mut replies, mut last) = (0, 0, Zxid::ZERO);
+        while (events, replies) != (WRITES, 11) {
+            let frame = receive(watcher);
+            let header = ReplyHeader::decode(&mut Reader::new(&frame)).expect("a header");
+            let is_event = header.xid == Xid::NOTIFICATION;
+            assert!(!is_event || frame.ends_with(path.as_bytes()));
+            assert!(header.zxid.0 >= last.0 + i64::from(is_event));
+            last = header.zxid;
+            events += usize::from(is_event);
+            replies += usize::from(!is_event);
+        }
+    }
+}
+
+#[test]
+fn watchers_that_read_late_get_all_shared_events_in_order() {
+    let server = TestServer::new("shared-events", "forceSync=no\n");
+    let mut watchers = [(); 16].map(|()| Client::connect(server.address).stream);
+    check_shared_events(&server, &mut watchers);
+}
+
 /// Sends a write a thousand times while the disk hangs. Fifty clients watch its znode. Returns the number of
 /// writes that the server has accepted when the others wait in line.
 fn accepted(name: &str, write: &[u8]) -> usize {
+    accepted_with(name, write, 50, |watcher| watcher.watch_on("/a"))
+}
+
+/// Like [`accepted`], with so many clients that set a watch like this.
+fn accepted_with(name: &str, write: &[u8], watchers: usize, watch: fn(&mut Client)) -> usize {
     let (server, gate) = TestServer::gated(name, "maxClientCnxns=0\n");
     let mut writer = Client::connect(server.address);
     writer.create("/a", b"", 0);
-    let mut watchers = [(); 50].map(|()| Client::connect(server.address));
-    watchers.iter_mut().for_each(|it| it.watch_on("/a"));
+    let watchers = (0..watchers).map(|_| Client::connect(server.address));
+    let mut watchers: Vec<_> = watchers.collect();
+    watchers.iter_mut().for_each(watch);
     gate.set(true);
     let intake = &server.parts.serving.clients.intake;
     // The syncs so far may have been slow.
@@ -78,6 +142,13 @@ fn accepted(name: &str, write: &[u8]) -> usize {
 fn few_writes_with_many_watchers_are_under_way_at_once() {
     let accepted = accepted("watched-sets", &Client::set_frame("/a", b""));
     assert!((500..700).contains(&accepted), "{accepted}");
+}
+
+#[test]
+fn a_crowd_of_watches_that_fire_once_lets_few_writes_be_under_way() {
+    let set = Client::set_frame("/a", b"");
+    let accepted = accepted_with("crowd", &set, 80, |it| it.watch(OpCode::GetData, "/a"));
+    assert!((300..450).contains(&accepted), "{accepted}");
 }
 
 #[test]

@@ -1,8 +1,13 @@
-//! Tells ahead of a change how many events it will cause. Only persistent and recursive watches count, because
-//! the others fire once, however many changes follow.
+//! Tells ahead of a change how many events it will cause. Persistent and recursive watches count for each
+//! change. The others fire once, however many changes follow, so only crowds of them matter.
 
-use super::{LONG_PATH, PathId, WatchTable, parent};
+use super::{CHILD, DATA, LONG_PATH, PathId, WatchTable, parent};
 use crate::change::ChangeKind;
+
+/// Number of watchers of one znode that are a crowd.
+const CROWD: usize = 64;
+/// Number of watchers by which a crowd is estimated.
+const SAMPLE: usize = 8;
 
 impl WatchTable {
     /// The number of persistent and recursive watches.
@@ -30,6 +35,33 @@ impl WatchTable {
         count
     }
 
+    /// Estimates the number of watches on the znode itself that a change would trigger and remove. Returns 0 unless
+    /// the znode has a crowd of watchers, and for [long paths](LONG_PATH). The time does not depend on the number.
+    pub fn crowd_for(&self, kind: ChangeKind, path: &str) -> usize {
+        if !self.may_have_crowd() || path.len() > LONG_PATH {
+            return 0;
+        }
+        let watches = self
+            .paths
+            .find(path)
+            .map(|id| self.paths.watches(id).as_slice());
+        let Some(watches) = watches.filter(|watches| watches.len() >= CROWD) else {
+            return 0;
+        };
+        let wanted = match kind {
+            ChangeKind::Deleted => DATA | CHILD,
+            ChangeKind::Created | ChangeKind::DataChanged => DATA,
+        };
+        let step = watches.len() / SAMPLE;
+        let sample = watches.iter().step_by(step).take(SAMPLE);
+        sample.filter(|watch| watch.modes & wanted != 0).count() * step
+    }
+
+    /// Whether there are enough watchers for a [crowd](WatchTable::crowd_for).
+    pub fn may_have_crowd(&self) -> bool {
+        self.watchers.len() >= CROWD
+    }
+
     fn persistent_at(&self, id: PathId) -> usize {
         self.persistent.get(&id).copied().unwrap_or(0)
     }
@@ -43,5 +75,26 @@ impl WatchTable {
             0 => self.persistent.remove(&id),
             count => self.persistent.insert(id, count),
         };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::watch::{WatchMode, WatcherId};
+
+    #[test]
+    fn only_crowds_of_watches_that_a_change_removes_are_estimated() {
+        let mut table = WatchTable::new(1);
+        for watcher in (0..800).map(WatcherId) {
+            table.add(watcher, "/data", WatchMode::Data);
+            table.add(watcher, "/children", WatchMode::Child);
+            table.add(watcher, "/lasting", WatchMode::Persistent);
+        }
+        table.add(WatcherId(0), "/one", WatchMode::Data);
+        let paths = ["/data", "/children", "/lasting", "/one", "/none"];
+        let crowds = |kind| paths.map(|path| table.crowd_for(kind, path));
+        assert_eq!(crowds(ChangeKind::DataChanged), [800, 0, 0, 0, 0]);
+        assert_eq!(crowds(ChangeKind::Deleted), [800, 800, 0, 0, 0]);
     }
 }

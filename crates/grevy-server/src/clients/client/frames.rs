@@ -42,9 +42,9 @@ impl Client {
             return shared.tree.wait_for_whole(self.id);
         }
         let mut wire = self.wire();
-        replies::lend(wire.conn.output());
+        replies::lend(wire.conn.buffer().tail());
         let before = *wire.conn.stats();
-        let output_before = wire.conn.output().len();
+        let output_before = wire.conn.buffer().len();
         wire.conn.lend_notebook(shared.load.lend());
         wire.conn.answer_waiting(View {
             now,
@@ -55,7 +55,7 @@ impl Client {
         let notebook = wire.conn.take_notebook();
         shared.load.take_back(notebook, self.asker(&wire.conn));
         self.account_long(&mut wire);
-        let output = wire.conn.output().len() - output_before;
+        let output = wire.conn.buffer().len() - output_before;
         shared
             .stats
             .count(Batch::Applied, &before, wire.conn.stats(), output);
@@ -81,10 +81,10 @@ impl Client {
         };
         let _long = is_apart.then(|| shared.tree.keep_long());
         let mut wire = self.wire();
-        replies::lend(wire.conn.output());
+        replies::lend(wire.conn.buffer().tail());
         wire.conn.lend_notebook(shared.load.lend());
         let before = *wire.conn.stats();
-        let output_before = wire.conn.output().len();
+        let output_before = wire.conn.buffer().len();
         let expected_before = wire.conn.bytes_expected();
         let mut frames = Frames {
             client: self,
@@ -103,7 +103,7 @@ impl Client {
         frames.handle_all();
         frames.finish(before.replies, waited);
         let mut asked = frames.asked;
-        asked.answered = wire.conn.output().len().saturating_sub(output_before);
+        asked.answered = wire.conn.buffer().len().saturating_sub(output_before);
         asked.hidden += wire.conn.bytes_expected().saturating_sub(expected_before);
         let batch = Batch::Received {
             bytes: asked.handled,
@@ -215,13 +215,13 @@ impl<'b> Frames<'_, 'b> {
             operations.count(number);
             let searched = |op| cost::searched(op, frame, &self.wire.conn, self.view);
             self.asked.hidden += op.map_or(0, searched);
-            let answered = self.wire.conn.output().len();
+            let answered = self.wire.conn.buffer().len();
             let goes_on = self.handle(frame) && !self.is_apart();
             let is_enough = self.most == Most::Few && self.asked.requests.len() >= FEW_WRITES;
             if !goes_on || is_enough || shared.backlog.is_short() && self.wire.has_large_output() {
                 break;
             }
-            let answer = self.wire.conn.output().len().saturating_sub(answered);
+            let answer = self.wire.conn.buffer().len().saturating_sub(answered);
             unmeasured += frame.len() + answer + LONG / MANY;
             self.pass_notes(unmeasured);
             // A short answer may have taken a search through many znodes.

@@ -9,7 +9,7 @@ use crate::clients::backlog::LARGE_OUTPUT;
 use crate::clients::trickle;
 use crate::clients::unsent::{has_window, unsent};
 use grevy_node::Time;
-use grevy_node::connection::CloseReason;
+use grevy_node::connection::{CloseReason, OutputBuffer};
 use rustix::event::{PollFd, PollFlags, Timespec};
 use std::sync::atomic::Ordering;
 
@@ -105,7 +105,7 @@ impl Client {
     pub fn account(&self, wire: &mut Wire) {
         let encrypted = wire.tls.as_ref().map_or(0, |tls| tls.held());
         let bytes = match wire.has_output() {
-            true => wire.conn.output().capacity() + encrypted,
+            true => wire.conn.buffer().memory() + encrypted,
             false => 0,
         };
         let had_output = wire.held.has_output();
@@ -121,6 +121,8 @@ impl Client {
         if !wire.is_over {
             let expected = wire.conn.bytes_expected() + wire.room;
             wire.held.output(&self.shared.backlog, bytes, expected);
+            let shared = wire.conn.buffer().shared_len();
+            wire.held.shared(&self.shared.backlog, shared);
         }
     }
 
@@ -157,7 +159,7 @@ impl Client {
                 false => self.tell_unfinished(&reason, wire.held.bytes()),
             }
             wire.conn.close(reason);
-            *wire.conn.output() = Vec::new();
+            *wire.conn.buffer() = OutputBuffer::default();
             wire.sent = 0;
             self.hold_output(wire, 0);
             self.abort();

@@ -2,11 +2,12 @@
 //! the thread that sends or receives.
 
 use super::serve::State;
-use super::{Client, Sent, Serve};
+use super::{Client, Sent, Serve, pieces};
 use crate::certificates;
 use crate::clients::shared::Shared;
 use crate::records;
 use grevy_node::Time;
+use grevy_node::connection::OutputBuffer;
 use grevy_proto::Id;
 use grevy_tls::Certificate;
 use grevy_tls::rustls::{self, CertificateError, Connection, ServerConnection};
@@ -110,11 +111,12 @@ impl Session {
         received.map(|has_ended| Received { is_new, has_ended })
     }
 
-    /// Encrypts `output` from `sent` on, and sends. Moves `sent` past all that is encrypted.
+    /// Encrypts `output` from `sent` on, and sends. Moves `sent` past all that is encrypted, as
+    /// [`pieces::write`] does.
     pub(super) fn send(
         &mut self,
         socket: &TcpStream,
-        output: &[u8],
+        output: &mut OutputBuffer,
         sent: &mut usize,
     ) -> io::Result<Sent> {
         loop {
@@ -127,7 +129,9 @@ impl Session {
             if self.connection.is_handshaking() || *sent >= output.len() {
                 return Ok(Sent::All);
             }
-            *sent += self.connection.writer().write(&output[*sent..])?;
+            pieces::write(output, sent, |it| {
+                self.connection.writer().write_vectored(it)
+            })?;
         }
     }
 
