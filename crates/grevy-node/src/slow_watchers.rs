@@ -114,7 +114,10 @@ impl Node {
             Verdict::Release(sessions) => (sessions, Lease::Short),
         };
         for &(session, _) in &debtors {
-            self.hold_writer(now, clients, session, Lease::Short);
+            // A short lease would replace the long one.
+            if !self.slow_watchers.overload.holds(session) {
+                self.hold_writer(now, clients, session, Lease::Short);
+            }
         }
         for &session in &remote {
             self.hold_writer(now, clients, session, lease);

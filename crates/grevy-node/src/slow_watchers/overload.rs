@@ -6,6 +6,7 @@
 use super::{MOST_HELD, largest};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 use grevy_proto::SessionId;
 
 /// Sending so many events takes about as long as a beat.
@@ -25,8 +26,10 @@ pub(super) struct Overload {
     writers: BTreeMap<SessionId, Writer>,
     /// Events since the last beat.
     events: usize,
-    /// Work for all events since the last beat, in short ones. `None` unless that beat has found too many.
+    /// Work for all events since the last beat, in short ones. `None` unless that beat has left all large writers held back.
     work: Option<usize>,
+    /// Number of requests to hold writers back.
+    requests: u64,
     /// Beats since the last one with too many events.
     calm_beats: u8,
 }
@@ -37,7 +40,8 @@ struct Writer {
     events: u64,
     /// The events are from more than one write. Holding a writer back gains nothing otherwise.
     is_repeated: bool,
-    is_held: bool,
+    /// The number of the last request to hold the writer back, while it is held back.
+    held: Option<u64>,
 }
 
 /// The result of a beat.
@@ -85,7 +89,7 @@ impl Overload {
     pub fn beat(&mut self) -> Verdict {
         let is_behind = self.is_behind();
         self.events = 0;
-        self.work = is_behind.then_some(0);
+        self.work = None;
         if is_behind {
             self.calm_beats = 0;
             return Verdict::Hold(self.hold_largest());
@@ -94,7 +98,7 @@ impl Overload {
         let mut released = Vec::new();
         if self.calm_beats == CALM_BEATS {
             self.writers.retain(|session, writer| {
-                let was_held = core::mem::take(&mut writer.is_held);
+                let was_held = writer.held.take().is_some();
                 released.extend(was_held.then_some(*session));
                 writer.events /= 2;
                 was_held
@@ -106,15 +110,29 @@ impl Overload {
         Verdict::Release(released)
     }
 
+    /// Whether the server has asked to hold this session back, and has not caught up since.
+    pub fn holds(&self, session: SessionId) -> bool {
+        let writer = self.writers.get(&session);
+        writer.is_some_and(|writer| writer.held.is_some())
+    }
+
+    /// Returns the writers with a large share. If these are too many for one beat, they take turns.
     fn hold_largest(&mut self) -> Vec<SessionId> {
         let most = self.writers.values().map(|it| it.events).max();
         let is_major = |it: &Writer| it.is_repeated && Some(it.events * MINOR) > most;
-        let major = self.writers.iter_mut().filter(|it| is_major(it.1));
+        let major: Vec<_> = self
+            .writers
+            .iter_mut()
+            .filter(|it| is_major(it.1))
+            .collect();
+        let free = major.iter().filter(|it| it.1.held.is_none()).count();
+        self.work = (free <= MOST_HELD).then_some(0);
+        self.requests += 1;
         let hold = |(session, writer): (&SessionId, &mut Writer)| {
-            writer.is_held = true;
+            writer.held = Some(self.requests);
             *session
         };
-        let major = largest(major.collect(), |it| (it.1.events, *it.0));
+        let major = largest(major, |it| (Reverse(it.1.held), it.1.events, *it.0));
         major.into_iter().map(hold).collect()
     }
 }
@@ -151,6 +169,20 @@ mod tests {
         assert!(!overload.is_overdue());
         overload.worked(1);
         assert!(overload.is_overdue());
+    }
+
+    #[test]
+    fn more_writers_than_one_beat_takes_are_all_held_back_in_turns() {
+        let mut overload = after(&[2; 3 * MOST_HELD]);
+        let mut held = alloc::collections::BTreeSet::new();
+        while overload.is_overdue() {
+            let Verdict::Hold(sessions) = overload.beat() else {
+                panic!("the server is behind");
+            };
+            assert!(sessions.into_iter().all(|session| held.insert(session)));
+            (0..70).for_each(|session| overload.count(SessionId(session), 1000));
+        }
+        assert_eq!(held.len(), 3 * MOST_HELD);
     }
 
     #[test]

@@ -255,7 +255,10 @@ impl<'a> ClientAccess<'a> {
     pub fn deliver(&self) {
         self.deliver_replies();
         self.collecting.set(None);
-        self.clients.events.hand_over(self.notified.take());
+        let mut notified = self.notified.take();
+        // The node's next events go the same way as these. Behind a thread that sends, it would wait at each connection.
+        notified.reverse();
+        self.clients.events.hand_over(notified);
         self.clients.let_in();
     }
 
