@@ -12,6 +12,7 @@ use crate::forwarding::{Kind, Waiting};
 use crate::node::{Node, Queued};
 use crate::output::{Output, Service};
 use crate::request::{Asker, Request};
+use crate::resending::Proposed;
 use crate::session_clock::SessionClock;
 use crate::sessions::AT_ONCE;
 use crate::time::{Now, Time};
@@ -301,11 +302,15 @@ impl Node {
 
     /// Makes sessions local again whose createSession was lost with the last leader.
     pub(crate) fn settle_upgrades(&mut self, tree: &Tree, now: Now) {
+        if self.local.upgrading.is_empty() {
+            return;
+        }
+        let proposed = Proposed::of(&self.queue);
         for (session, since) in core::mem::take(&mut self.local.upgrading) {
             if tree.sessions().contains(session) {
                 continue;
             }
-            if self.forwarding.opens(session) || self.proposes_opening(session) {
+            if self.forwarding.opens(session) || proposed.opens(session) {
                 self.local.upgrading.insert(session, since);
                 continue;
             }
@@ -323,13 +328,6 @@ impl Node {
     pub(crate) fn forget_old_upgrades(&mut self, now: Time) {
         let upgrading = &mut self.local.upgrading;
         upgrading.retain(|session, since| now - *since < self.clock.timeout(*session));
-    }
-
-    fn proposes_opening(&self, session: SessionId) -> bool {
-        self.queue.iter().any(|queued| {
-            matches!(queued, Queued::Txn { header, .. }
-                if header.session == session && header.op == OpCode::CreateSession.wire())
-        })
     }
 }
 

@@ -7,25 +7,37 @@ use crate::node::{Node, Queued};
 use crate::outcome;
 use crate::request::Asker;
 use crate::time::Now;
-use grevy_proto::txn::TxnEntry;
-use grevy_proto::{Decode, SessionId};
+use alloc::collections::VecDeque;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use grevy_proto::txn::{TxnEntry, TxnHeader};
+use grevy_proto::{Decode, OpCode, SessionId};
 use grevy_tree::Tree;
 
 impl Node {
+    /// Submits the requests again that have waited for this leader, as far as their connections go on.
+    pub(crate) fn submit_all_again(&mut self, now: Now, tree: &Tree, clients: &impl Clients) {
+        let proposed = Proposed::of(&self.queue);
+        for waiting in self.forwarding.take_all() {
+            if clients.with(waiting.client, |c| c.closing().is_some()) != Some(false) {
+                continue;
+            }
+            match proposed.has_outcome_of(&waiting) {
+                true => self.forwarding.push(waiting),
+                false => self.submit_again(now, tree, clients, waiting),
+            }
+        }
+    }
+
     /// Submits a request again that the last leader may have received, but that is not in the
     /// history taken over from the next one: it has had no effect.
-    ///
-    /// If it is among the proposed transactions, it is under way already.
-    pub(crate) fn submit_again(
+    fn submit_again(
         &mut self,
         now: Now,
         tree: &Tree,
         clients: &impl Clients,
         mut waiting: Waiting,
     ) {
-        if self.is_under_way(&waiting) {
-            return self.forwarding.push(waiting);
-        }
         let client = waiting.client;
         if self.lacks_dialect(waiting.request.op) {
             return self.lose_request(clients, waiting.request.session, client);
@@ -71,20 +83,45 @@ impl Node {
             self.client_closed(client, Some(session), heard);
         }
     }
+}
 
-    fn is_under_way(&self, waiting: &Waiting) -> bool {
+/// The transactions that are proposed and not applied, in the order of their sessions and request numbers. Searching
+/// the node's queue for each of many requests would take seconds.
+pub(crate) struct Proposed(Vec<(TxnHeader, Arc<[u8]>)>);
+
+impl Proposed {
+    pub(crate) fn of(queue: &VecDeque<Queued>) -> Self {
+        let txns = queue.iter().filter_map(|queued| match queued {
+            Queued::Txn { header, entry, .. } => Some((*header, entry.clone())),
+            _ => None,
+        });
+        let mut txns: Vec<_> = txns.collect();
+        txns.sort_by_key(|(header, _)| (header.session, header.cxid.0));
+        Self(txns)
+    }
+
+    /// Whether one of the transactions opens the session.
+    pub(crate) fn opens(&self, session: SessionId) -> bool {
+        let from = self
+            .0
+            .partition_point(|(header, _)| header.session < session);
+        let headers = self.0[from..].iter().map(|(header, _)| header);
+        let mut own = headers.take_while(|header| header.session == session);
+        own.any(|header| header.op == OpCode::CreateSession.wire())
+    }
+
+    /// Whether one of the transactions may be the outcome of a request that was sent.
+    fn has_outcome_of(&self, waiting: &Waiting) -> bool {
         let request = &waiting.request;
-        if !waiting.is_sent_as(request.xid) {
-            return false;
-        }
-        self.queue.iter().any(|queued| match queued {
-            Queued::Txn { header, entry, .. } => {
-                header.session == request.session
-                    && header.cxid == request.xid
-                    && TxnEntry::from_bytes(entry)
-                        .is_ok_and(|entry| outcome::is_possible(&entry.txn, request))
-            }
-            _ => false,
-        })
+        let key = |header: &TxnHeader| (header.session, header.cxid.0);
+        let wanted = (request.session, request.xid.0);
+        let from = self.0.partition_point(|(header, _)| key(header) < wanted);
+        let mut alike = self.0[from..]
+            .iter()
+            .take_while(|(header, _)| key(header) == wanted);
+        waiting.is_sent_as(request.xid)
+            && alike.any(|(_, entry)| {
+                TxnEntry::from_bytes(entry).is_ok_and(|it| outcome::is_possible(&it.txn, request))
+            })
     }
 }

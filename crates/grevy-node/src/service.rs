@@ -109,11 +109,7 @@ impl Node {
         }
         self.settle_upgrades(tree, now);
         // Requests that waited meanwhile are not in the history that was taken over.
-        for waiting in self.forwarding.take_all() {
-            if clients.with(waiting.client, |c| c.closing().is_some()) == Some(false) {
-                self.submit_again(now, tree, clients, waiting);
-            }
-        }
+        self.submit_all_again(now, tree, clients);
         // An upgrade that the same leader may still receive is not requested again.
         self.settle_upgrades(tree, now);
         self.restart_local(now, tree, clients);

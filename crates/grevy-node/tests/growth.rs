@@ -5,9 +5,13 @@
 //! times.
 
 #[expect(dead_code, reason = "the other tests use the rest")]
+#[path = "node/cluster/mod.rs"]
+mod cluster;
+#[expect(dead_code, reason = "the other tests use the rest")]
 #[path = "node/world.rs"]
 mod world;
 
+use cluster::{Cluster, create_record};
 use grevy_node::{ClientId, NodeConfig};
 use grevy_proto::acl::perms;
 use grevy_proto::multi::{MultiOp, encode_multi};
@@ -34,7 +38,7 @@ fn processor_time(start: Instant) -> Duration {
 
 /// Compares both sizes: `prepare` makes a world for a request of a size, `ask` makes the request.
 #[track_caller]
-fn check<T>(prepare: impl Fn(usize) -> (World, T), ask: impl Fn(&mut World, T)) {
+fn check<W, T>(prepare: impl Fn(usize) -> (W, T), ask: impl Fn(&mut W, T)) {
     let start = Instant::now();
     let least_of_three = |size| {
         let one = |_| {
@@ -274,6 +278,44 @@ fn sessions_that_expire_together() {
             assert_eq!(world.expired.len(), size);
         },
     );
+}
+
+/// The leader dies while so many clients of each follower create ephemeral znodes, ten each.
+fn check_change_of_leader(local_sessions: bool) {
+    const PATIENCE: Duration = Duration::from_secs(30);
+    check(
+        |size| {
+            let mut cluster = Cluster::new(3, 0, 1);
+            cluster.configure(|config| {
+                config.local_sessions = local_sessions;
+                config.upgrade_local_sessions = true;
+            });
+            cluster.start_all();
+            cluster.all_serve(PATIENCE);
+            let leader = cluster.leader().unwrap();
+            let mut clients = Vec::new();
+            for at in (0..size).map(|number| (leader + 1 + number % 2) % 3) {
+                clients.push((at, cluster.connect(at)));
+                cluster.finish_all();
+            }
+            cluster.kill(leader);
+            for (at, client) in clients.repeat(10) {
+                cluster.request(at, client, OpCode::Create, &create_record("/a", 3));
+            }
+            (cluster, ())
+        },
+        |cluster, ()| cluster.run_within("a leader", PATIENCE, |it| it.leader().is_some()),
+    );
+}
+
+#[test]
+fn writes_that_wait_for_a_new_leader() {
+    check_change_of_leader(false);
+}
+
+#[test]
+fn local_sessions_that_become_global_under_a_new_leader() {
+    check_change_of_leader(true);
 }
 
 #[test]
