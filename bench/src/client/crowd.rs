@@ -9,6 +9,8 @@ use std::time::Duration;
 const CLIENTS: usize = 30;
 /// Number of connections of one crowd that sends in bursts.
 const IN_BURSTS: usize = 100;
+/// Number of connections of one crowd in which each has only some requests in flight.
+const MANY: usize = 1000;
 /// Time between two bursts.
 const CALM: Duration = Duration::from_millis(500);
 /// Size of an ordinary request.
@@ -26,18 +28,25 @@ pub struct Crowd {
     pub size: usize,
     /// Requests that each client sends at once.
     depth: usize,
+    /// Number of connections.
+    clients: usize,
     /// Whether all clients are quiet for a while, and then send at the same time.
     bursts: bool,
 }
 
 impl Crowd {
-    pub const ALL: [Crowd; 6] = [
+    pub const ALL: [Crowd; 7] = [
         Crowd::of("crowd: gets", Heavy::GetData, SHORT, 2000),
         Crowd::of("crowd: large gets", Heavy::GetData, LARGEST, 1),
         Crowd::of("crowd: sets", Heavy::SetData, SHORT, 500),
         Crowd::of("crowd: large sets", Heavy::SetData, LARGEST, 1),
         Crowd::of("crowd: multis", Heavy::MultiSet, 1000, 4),
         Crowd {
+            clients: MANY,
+            ..Crowd::of("crowd: many with some sets", Heavy::SetData, SHORT, 25)
+        },
+        Crowd {
+            clients: IN_BURSTS,
             bursts: true,
             ..Crowd::of("crowd: bursts of watches", Heavy::SetWatches, 1000, 4)
         },
@@ -49,6 +58,7 @@ impl Crowd {
             request,
             size,
             depth,
+            clients: CLIENTS,
             bursts: false,
         }
     }
@@ -60,8 +70,7 @@ impl Crowd {
                 self.request.write(out, xid, self.size);
             })
         };
-        let count = if self.bursts { IN_BURSTS } else { CLIENTS };
-        let clients = (0..count).map(|_| Client::connect(server, PATIENCE));
+        let clients = (0..self.clients).map(|_| Client::connect(server, PATIENCE));
         let mut clients = clients.collect::<Result<Vec<_>>>()?;
         clients.iter_mut().try_for_each(send)?;
         while !is_over() {

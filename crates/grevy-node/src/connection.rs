@@ -280,6 +280,12 @@ impl Connection {
         self.unanswered.len() + usize::from(self.looking_back.is_some())
     }
 
+    /// Number of the client's requests that the node has.
+    #[inline]
+    pub fn writes_under_way(&self) -> usize {
+        self.unanswered.submitted()
+    }
+
     /// Bytes of the requests that the node has, and of the identities that other servers get with them.
     /// Reads do not count: they may wait until the client reads.
     pub fn bytes_under_way(&self) -> usize {

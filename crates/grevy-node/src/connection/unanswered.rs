@@ -115,6 +115,11 @@ impl Unanswered {
         self.longest
     }
 
+    /// Number of those that the node has and that get a reply.
+    pub(super) fn submitted(&self) -> usize {
+        self.submitted - self.confirmations
+    }
+
     /// Whether the node has any of them.
     pub(super) fn is_any_submitted(&self) -> bool {
         self.submitted > 0

@@ -88,6 +88,10 @@ pub struct Wire {
     pub under_way: usize,
     /// Weighted bytes of its next write, if that waits in line or has room reserved; see [`Intake`].
     next_write: usize,
+    /// Its writes under way, as counted for the [throng](crate::clients::throng).
+    in_throng: u8,
+    /// Whether it waits in the throng's line, or has room reserved there.
+    has_place: bool,
     /// When its next request, a long write, first needed a [pass](crate::clients::uploads).
     upload_since: Option<Time>,
     /// Bytes that are reserved for its next answer, which has waited for room.
@@ -124,6 +128,8 @@ impl Wire {
             held: Held::default(),
             under_way: 0,
             next_write: 0,
+            in_throng: 0,
+            has_place: false,
             upload_since: None,
             room: 0,
             parked: false,
@@ -150,13 +156,22 @@ impl Wire {
     /// Counts the bytes of its requests under way. A closing connection has forgotten them, and nobody
     /// would subtract those of an ended one.
     pub fn count_under_way(&mut self, intake: &Intake) {
-        match self.is_over || self.conn.closing().is_some() {
-            true => intake.end(&mut self.under_way),
-            false => {
-                let bytes = self.weigh_under_way(intake);
-                intake.count(&mut self.under_way, bytes);
+        let mut light = 0;
+        if self.is_over || self.conn.closing().is_some() {
+            intake.end(&mut self.under_way);
+        } else {
+            let bytes = self.weigh_under_way(intake);
+            intake.count(&mut self.under_way, bytes);
+            if Intake::is_light(bytes) {
+                light = self.conn.writes_under_way();
             }
         }
+        intake.throng.count(&mut self.in_throng, light);
+    }
+
+    /// Whether the next write waits in a line, or has room reserved.
+    fn has_joined(&self) -> bool {
+        self.next_write > 0 || self.has_place
     }
 
     fn weigh_under_way(&self, intake: &Intake) -> usize {

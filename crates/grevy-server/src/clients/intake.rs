@@ -2,13 +2,15 @@
 //!
 //! Each write waits for all that were accepted before it. It also takes up memory until a quorum of servers has it.
 //! A server counts as lost if the queue to it grows too long. When clients send more than the ensemble gets done,
-//! those with much under way therefore wait in line. Clients with a few light writes never wait. While a follower
+//! those with much under way therefore wait in line. Clients with a few light writes never wait in this line, but in
+//! [another](super::throng) if they are very many. While a follower
 //! lags behind, all busy clients join the line, which moves only [slowly](super::trickle).
 //!
 //! All bytes here are [weighted](grevy_node::effort::weight) by the time that they take. Only smaller requests overtake
 //! those in line. A connection that is let in has room reserved for one request.
 
 use super::fair_line::FairLine;
+use super::throng::Throng;
 use super::trickle::Trickle;
 use grevy_node::{ClientId, Time};
 use grevy_proto::Zxid;
@@ -51,6 +53,8 @@ pub struct Intake {
     is_slowed: AtomicBool,
     /// The rate of the line meanwhile. Locked after the line.
     trickle: Mutex<Trickle>,
+    /// The writes of connections that have too few bytes under way to count here.
+    pub(crate) throng: Throng,
 }
 
 impl Intake {
@@ -62,6 +66,7 @@ impl Intake {
         if slowness > 0 || before > 0 {
             self.last_sync.store(slowness, Ordering::Relaxed);
             self.slowness.store(slowness.min(before), Ordering::Relaxed);
+            self.throng.allow(slowness.min(before));
         }
     }
 
@@ -105,7 +110,7 @@ impl Intake {
 
     /// Updates the bytes that a connection has under way. `counted`: the number that was counted last.
     pub fn count(&self, counted: &mut usize, bytes: usize) {
-        let bytes = if bytes > SMALL { bytes } else { 0 };
+        let bytes = if Self::is_light(bytes) { 0 } else { bytes };
         if bytes.abs_diff(*counted) >= STEP {
             let difference = bytes.wrapping_sub(*counted);
             self.bytes.fetch_add(difference, Ordering::SeqCst);
@@ -142,9 +147,15 @@ impl Intake {
         }
     }
 
+    /// Whether a connection with so many bytes under way belongs to the [throng](Throng).
+    #[inline]
+    pub(super) fn is_light(bytes: usize) -> bool {
+        bytes <= SMALL
+    }
+
     /// Whether a connection would have to wait that is about to have so many bytes under way.
     pub fn is_full_for(&self, bytes: usize) -> bool {
-        bytes > SMALL && self.is_crowded()
+        !Self::is_light(bytes) && self.is_crowded()
     }
 
     /// Whether busy connections have to wait.

@@ -165,6 +165,11 @@ impl ClientMap {
 
     /// Lets connections go on whose writes have waited in line, as far as there is room.
     pub fn let_in(&self) {
+        while let Some(id) = self.intake.throng.let_in() {
+            if !self.get(id).is_some_and(|client| client.let_in()) {
+                self.intake.throng.give_back();
+            }
+        }
         // The room for connections that have gone goes to the next ones.
         let mut is_room_left = true;
         while std::mem::take(&mut is_room_left) {

@@ -18,6 +18,7 @@ pub mod port;
 pub mod refusals;
 mod rush;
 pub mod shared;
+mod throng;
 mod trickle;
 mod unsent;
 mod uploads;

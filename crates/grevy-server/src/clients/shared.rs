@@ -115,7 +115,8 @@ impl Shared {
 
     /// Number of connections whose next write waits in a line.
     pub(crate) fn writers_in_line(&self) -> usize {
-        self.clients.intake.waiting() + self.backlog.uploads().waiting()
+        let intake = &self.clients.intake;
+        intake.waiting() + intake.throng.waiting() + self.backlog.uploads().waiting()
     }
 
     /// Cleans up after a connection's task has ended.
@@ -126,7 +127,7 @@ impl Shared {
         let (session, is_over) = {
             let mut wire = client.wire();
             wire.is_over = true;
-            self.clients.intake.end(&mut wire.under_way);
+            wire.count_under_way(&self.clients.intake);
             client.leave_line(&mut wire);
             wire.held.output(&self.backlog, 0, 0);
             wire.held.shared(&self.backlog, 0);

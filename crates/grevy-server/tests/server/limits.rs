@@ -146,6 +146,55 @@ fn ends_of_sessions_with_many_znodes_wait_while_many_are_under_way() {
     assert_eq!(waiting, 2);
 }
 
+/// Otherwise, a write would wait for thirty of each client.
+#[test]
+fn clients_with_some_writes_each_take_turns_when_they_are_very_many() {
+    const WRITES: usize = 24;
+    let (server, gate) = TestServer::gated("throng", "maxClientCnxns=0\n");
+    let mut clients: Vec<_> = (0..220).map(|_| Client::connect(server.address)).collect();
+    let mut quiet = Client::connect(server.address);
+    quiet.create("/a", b"", 0);
+    let serving = &server.parts.serving;
+    let set = Client::set_frame("/a", b"");
+    // The second round shows that no room is lost, although some clients leave while they wait.
+    for _ in 0..2 {
+        gate.set(true);
+        serving.clients.intake.synced(std::time::Duration::ZERO);
+        let connections = serving.clients.all();
+        let accepted = || -> usize {
+            let each = connections.iter().map(|it| it.wire().conn.outstanding());
+            each.sum()
+        };
+        // The 167th client reaches the limit of 4,000. Further ones have two writes accepted, and one that waits.
+        let further = clients.len() - 167;
+        let groups = [
+            (0..166, 166 * WRITES),
+            (166..167, 4003),
+            (167..clients.len(), 4003 + 3 * further),
+        ];
+        let sets = set.repeat(WRITES);
+        for (group, outstanding) in groups {
+            for client in &mut clients[group] {
+                client.stream.write_all(&sets).expect("it is taken");
+            }
+            let line = format!("Outstanding: {outstanding}\n");
+            server.wait_until(|| server.word(b"srvr").contains(&line), &line);
+        }
+        let before = accepted();
+        quiet.stream.write_all(&set).expect("it is taken");
+        server.wait_until(|| accepted() == before + 1, "a single write passes");
+        clients.truncate(clients.len() - 10);
+        gate.set(false);
+        quiet.receive();
+        for client in &mut clients {
+            (0..WRITES).for_each(|_| drop(client.receive()));
+        }
+        let is_over = || serving.clients.len() == clients.len() + 1;
+        server.wait_until(is_over, "those who left are gone");
+        quiet.sync();
+    }
+}
+
 /// Has each client send a request while the disk hangs. Returns how many waited in line, once all have answers.
 fn waiting_for(name: &str, request: &[u8], clients: impl Fn(&TestServer) -> Vec<Client>) -> usize {
     let (server, gate) = TestServer::gated(name, "maxClientCnxns=0\n");

@@ -6,6 +6,7 @@
 
 use super::{Client, Wire};
 use crate::clients::backlog::LARGE_OUTPUT;
+use crate::clients::intake::Intake;
 use crate::clients::trickle;
 use crate::clients::unsent::{has_window, unsent};
 use grevy_node::Time;
@@ -61,12 +62,17 @@ impl Client {
     }
 
     /// Whether a write of so many weighted bytes must wait in line. One that has waited passes.
-    pub(super) fn joins_line(&self, wire: &mut Wire, bytes: usize) -> bool {
-        if wire.next_write > 0 {
+    /// `has_turn`: the write follows one that has just left the throng's line.
+    pub(super) fn joins_line(&self, wire: &mut Wire, bytes: usize, has_turn: bool) -> bool {
+        if wire.has_joined() {
             return self.is_in_line();
         }
         let intake = &self.shared.clients.intake;
-        if !intake.is_full_for(wire.weigh_under_way(intake) + bytes) {
+        let all = wire.weigh_under_way(intake) + bytes;
+        if Intake::is_light(all) {
+            return !has_turn && self.joins_throng(wire);
+        }
+        if !intake.is_full_for(all) {
             return false;
         }
         // Begins first, because it may end at any moment.
@@ -82,6 +88,22 @@ impl Client {
         waits
     }
 
+    /// Whether a light write must wait, because very many clients have some under way. If so, joins their line.
+    #[inline]
+    fn joins_throng(&self, wire: &mut Wire) -> bool {
+        let throng = &self.shared.clients.intake.throng;
+        if !throng.is_full_for(wire.conn.writes_under_way() + 1) {
+            return false;
+        }
+        // Begins first, because it may end at any moment.
+        self.is_in_line.store(true, Ordering::Relaxed);
+        wire.has_place = throng.wait(self.id);
+        if !wire.has_place {
+            self.is_in_line.store(false, Ordering::Relaxed);
+        }
+        wire.has_place
+    }
+
     /// Reserves room for a write that another thread will handle.
     pub(super) fn reserve(&self, wire: &mut Wire, bytes: usize) {
         if wire.next_write == 0 {
@@ -94,10 +116,18 @@ impl Client {
     #[inline]
     pub fn leave_line(&self, wire: &mut Wire) {
         self.end_upload(wire);
+        if !wire.has_joined() {
+            return;
+        }
         let bytes = std::mem::take(&mut wire.next_write);
-        // Clients that were taken out of the line have room.
-        if bytes > 0 && !self.is_in_line.swap(false, Ordering::AcqRel) {
-            self.shared.clients.intake.give_back(bytes);
+        let had_place = std::mem::take(&mut wire.has_place);
+        // Clients that were taken out of a line have room.
+        if !self.is_in_line.swap(false, Ordering::AcqRel) {
+            let intake = &self.shared.clients.intake;
+            intake.give_back(bytes);
+            if had_place {
+                intake.throng.give_back();
+            }
         }
     }
 

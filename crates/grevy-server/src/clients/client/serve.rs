@@ -276,7 +276,7 @@ impl Serve {
                 }
                 // A pass is not kept either.
                 self.client.end_upload(&mut wire);
-                let has_room = wire.next_write > 0 && !self.client.is_in_line();
+                let has_room = wire.has_joined() && !self.client.is_in_line();
                 if has_room {
                     self.client.leave_line(&mut wire);
                 }
