@@ -319,10 +319,13 @@ impl Node {
     ) -> usize {
         let Committed { header, txn, .. } = committed;
         let session = header.session;
-        let mut passed = Vec::new();
         let origin = committed.origin.or_else(|| {
-            let (before, waiting) = self.take_answered(&header, txn, access.tree(), clients)?;
-            passed = before;
+            let tree = access.tree();
+            let (passed, waiting) = self.take_answered(&header, txn, tree, clients)?;
+            // Reads behind these requests came before the transaction, and must not show it.
+            for passed in passed {
+                self.complete_passed(&passed, now, tree, watches, clients);
+            }
             Some((waiting.client, waiting.request.op))
         });
         committed.origin = origin;
@@ -333,9 +336,6 @@ impl Node {
             finding,
         } = self.change_tree(&committed, access, watches, clients);
         let tree = access.tree();
-        for passed in passed {
-            self.complete_passed(&passed, now, tree, watches, clients);
-        }
         if header.cxid != Xid(0) && !is_moved(txn) {
             self.clock.asked(session, origin.is_some());
         }

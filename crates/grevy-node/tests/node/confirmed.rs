@@ -117,6 +117,27 @@ fn a_read_that_waits_for_an_election_becomes_no_transaction() {
     assert_eq!(cluster.logged(others[0]), logged);
 }
 
+#[test]
+fn a_read_does_not_show_the_next_write_whose_leader_has_died() {
+    let (mut cluster, clients) = started(5, false);
+    let leader = cluster.leader().unwrap();
+    let (at, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let read = exists(&mut cluster, at, clients[at], "/new");
+    let write = cluster.create(at, clients[at], "/new");
+    // The other follower logs the write, and the leader hears nothing of that.
+    let logged = cluster.logged(other);
+    cluster.behind.extend([at, other]);
+    cluster.finish_all();
+    cluster.behind = [at, leader].into();
+    cluster.finish_all();
+    assert_eq!(cluster.logged(other), logged + 1);
+    cluster.kill(leader);
+    cluster.behind.clear();
+    cluster.run_for(Duration::from_secs(5));
+    let expected = [(read, ErrorCode::NoNode), (write, ErrorCode::Ok)];
+    assert_eq!(cluster.replies(at, clients[at]), expected);
+}
+
 /// A leader that is cut off cannot know whether another one has changed the znode meanwhile.
 #[test]
 fn a_leader_without_a_quorum_answers_no_reads() {

@@ -1,7 +1,8 @@
 //! P1: the writes of a session take effect in the order sent. If the outcome of several writes is
-//! unknown, those that took effect are the first ones.
+//! unknown, those that took effect are the first ones. No read shows a later write of its connection.
 
 use super::{Case, is_empty, local, screened};
+use crate::history::Frame;
 use std::collections::BTreeMap;
 
 /// Checks the order of each session's writes.
@@ -66,5 +67,42 @@ pub fn check(case: &mut Case<'_>) {
     for _ in 0..compared {
         case.counts.check("P1");
     }
+    found.extend(reads_that_saw_later_writes(case));
     found.into_iter().for_each(|what| case.violate("P1", what));
+}
+
+/// Returns the reads whose state has a write that the same connection sent after them.
+fn reads_that_saw_later_writes(case: &Case<'_>) -> Vec<String> {
+    let mut found = Vec::new();
+    for conversation in &case.history.connections {
+        let Some(session) = conversation.session() else {
+            continue;
+        };
+        let states = conversation
+            .received
+            .iter()
+            .filter_map(|(_, frame)| match frame {
+                Frame::Reply { xid, zxid, .. } if *xid > 0 => Some((*xid, *zxid)),
+                _ => None,
+            });
+        let states: BTreeMap<_, _> = states.collect();
+        // The newest state that a read has shown, with the number of that read.
+        let mut shown = None;
+        for sent in &conversation.sent {
+            if sent.operation.code().shows_znodes() {
+                shown = shown.max(states.get(&sent.xid).map(|zxid| (*zxid, sent.xid)));
+            } else if let Some((state, read)) = shown
+                && let Some(&at) = case.txns.get(&(session, sent.xid))
+                && sent.operation.is_write()
+                && !is_empty(&case.entries[at])
+                && case.entries[at].zxid <= state
+            {
+                found.push(format!(
+                    "session {session:x}: request {read} read {state:x}, which has the later request {}",
+                    sent.xid
+                ));
+            }
+        }
+    }
+    found
 }
