@@ -92,6 +92,8 @@ pub struct Wire {
     in_throng: u8,
     /// Whether it waits in the throng's line, or has room reserved there.
     has_place: bool,
+    /// Number of further writes that need not join that line, because an earlier one has just waited.
+    turn: u8,
     /// When its next request, a long write, first needed a [pass](crate::clients::uploads).
     upload_since: Option<Time>,
     /// Bytes that are reserved for its next answer, which has waited for room.
@@ -130,6 +132,7 @@ impl Wire {
             next_write: 0,
             in_throng: 0,
             has_place: false,
+            turn: 0,
             upload_since: None,
             room: 0,
             parked: false,
@@ -167,6 +170,9 @@ impl Wire {
             }
         }
         intake.throng.count(&mut self.in_throng, light);
+        if self.turn > 0 && self.conn.writes_under_way() == 0 {
+            self.turn = 0;
+        }
     }
 
     /// Whether the next write waits in a line, or has room reserved.

@@ -2,30 +2,60 @@
 //!
 //! The [intake](super::intake) lets each client have thirty short writes under way. With thousands of such clients, any
 //! further write would wait for a hundred thousand. Beyond a limit, these clients therefore take turns in a line of their
-//! own. The first two writes of a client never wait here.
+//! own. A client with two writes or fewer does not join this line. Nobody waits for long, because pings wait behind writes.
 
 use grevy_node::ClientId;
 use parking_lot::Mutex;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Instant;
 
 /// Writes under way from which on connections wait. The intake has room for as many.
 const LIMIT: usize = 4000;
 /// A connection's writes are counted in steps of this many. Fewer do not count and do not wait.
 const STEP: usize = 3;
-/// Writes for which a connection gets room when it leaves the line.
-const TURN: usize = 30;
+/// Writes for which a connection gets room when it leaves the line. No connection counts with more.
+pub(super) const TURN: u8 = 30;
 
 /// The writes under way, and the connections that wait.
 #[derive(Debug, Default)]
 pub(crate) struct Throng {
     /// Writes under way, and reserved room.
     writes: AtomicUsize,
-    line: Mutex<VecDeque<ClientId>>,
+    line: Mutex<Line>,
     /// Length of the line.
     waiting: AtomicUsize,
     /// The multiple of the limit that holds on a slow disk; 0 on a quick one.
     times: AtomicUsize,
+}
+
+/// The connections that wait.
+#[derive(Debug, Default)]
+struct Line {
+    /// Each connection with the time at which it is due, by its number.
+    waiting: BTreeMap<u64, (ClientId, Instant)>,
+    /// The same times and numbers.
+    due: BTreeSet<(Instant, u64)>,
+    joined: u64,
+}
+
+impl Line {
+    fn push(&mut self, id: ClientId, due: Instant) {
+        self.joined += 1;
+        self.waiting.insert(self.joined, (id, due));
+        self.due.insert((due, self.joined));
+    }
+
+    /// Takes a connection that is due, or else the first one if there is room.
+    fn pop(&mut self, has_room: bool) -> Option<ClientId> {
+        let number = match *self.due.first()? {
+            (due, number) if due <= Instant::now() => number,
+            _ => *self.waiting.keys().next().filter(|_| has_room)?,
+        };
+        let (id, due) = self.waiting.remove(&number)?;
+        self.due.remove(&(due, number));
+        Some(id)
+    }
 }
 
 impl Throng {
@@ -37,7 +67,7 @@ impl Throng {
     /// Updates the writes that a connection has under way. `counted`: the number that was counted last.
     #[inline]
     pub fn count(&self, counted: &mut u8, writes: usize) {
-        let writes = writes.min(u8::MAX.into()) / STEP * STEP;
+        let writes = writes.min(TURN.into()) / STEP * STEP;
         let before = usize::from(*counted);
         if writes != before {
             let more = writes.wrapping_sub(before);
@@ -61,34 +91,34 @@ impl Throng {
         self.writes.load(Ordering::SeqCst) >= LIMIT * self.times.load(Ordering::Relaxed).max(1)
     }
 
-    /// Puts a connection in line. Returns `false` if nobody else waits and there is room by now.
-    pub fn wait(&self, id: ClientId) -> bool {
+    /// Puts a connection in line, until it is `due` at most. Returns `false` if nobody else waits and there is room by now.
+    pub fn wait(&self, id: ClientId, due: Instant) -> bool {
         let mut line = self.line.lock();
-        self.waiting.store(line.len() + 1, Ordering::SeqCst);
+        self.waiting.store(line.waiting.len() + 1, Ordering::SeqCst);
         // If writes are answered from now on, their thread sees the line.
-        let waits = !line.is_empty() || self.is_full();
+        let waits = !line.waiting.is_empty() || self.is_full();
         match waits {
-            true => line.push_back(id),
+            true => line.push(id, due),
             false => self.waiting.store(0, Ordering::SeqCst),
         }
         waits
     }
 
-    /// Takes the next connection out of the line if there is room, and reserves that room.
+    /// Takes the next connection out of the line if there is room or one is due. Reserves room for its turn.
     pub fn let_in(&self) -> Option<ClientId> {
-        if self.waiting() == 0 || self.is_full() {
+        if self.waiting() == 0 {
             return None;
         }
         let mut line = self.line.lock();
-        let next = line.pop_front()?;
-        self.writes.fetch_add(TURN, Ordering::SeqCst);
-        self.waiting.store(line.len(), Ordering::SeqCst);
+        let next = line.pop(!self.is_full())?;
+        self.writes.fetch_add(TURN.into(), Ordering::SeqCst);
+        self.waiting.store(line.waiting.len(), Ordering::SeqCst);
         Some(next)
     }
 
     /// Gives back the room that was reserved for a connection.
     pub fn give_back(&self) {
-        self.writes.fetch_sub(TURN, Ordering::SeqCst);
+        self.writes.fetch_sub(TURN.into(), Ordering::SeqCst);
     }
 }
 
@@ -96,10 +126,16 @@ impl Throng {
 mod tests {
     use super::*;
 
+    fn never() -> Instant {
+        Instant::now() + std::time::Duration::from_secs(3600)
+    }
+
     /// Returns a throng that has just become full, and the counts of its connections.
     fn full() -> (Throng, Vec<u8>) {
-        let (throng, mut counts) = (Throng::default(), vec![0; LIMIT.div_ceil(TURN)]);
-        counts.iter_mut().for_each(|it| throng.count(it, TURN));
+        let (throng, mut counts) = (Throng::default(), vec![0; LIMIT.div_ceil(TURN.into())]);
+        counts
+            .iter_mut()
+            .for_each(|it| throng.count(it, TURN.into()));
         (throng, counts)
     }
 
@@ -115,7 +151,7 @@ mod tests {
     #[test]
     fn clients_are_let_in_in_their_order_as_room_becomes_free() {
         let (throng, mut counts) = full();
-        assert!((1..=2).all(|id| throng.wait(ClientId(id))));
+        assert!((1..=2).all(|id| throng.wait(ClientId(id), never())));
         assert_eq!(throng.let_in(), None);
         throng.count(&mut counts[0], 0);
         assert!(throng.is_full_for(3), "nobody overtakes the line");
@@ -123,7 +159,14 @@ mod tests {
         throng.give_back();
         assert_eq!(throng.let_in(), Some(ClientId(2)));
         throng.give_back();
-        assert!(!throng.wait(ClientId(3)), "there is room by now");
+        assert!(!throng.wait(ClientId(3), never()), "there is room by now");
+    }
+
+    #[test]
+    fn a_client_that_is_due_goes_on_without_room_and_ahead_of_others() {
+        let (throng, _) = full();
+        assert!(throng.wait(ClientId(1), never()) && throng.wait(ClientId(2), Instant::now()));
+        assert_eq!([(); 2].map(|()| throng.let_in()), [Some(ClientId(2)), None]);
     }
 
     #[test]

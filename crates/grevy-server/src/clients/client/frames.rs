@@ -88,7 +88,6 @@ impl Client {
         let expected_before = wire.conn.bytes_expected();
         let mut frames = Frames {
             client: self,
-            has_turn: wire.has_place,
             wire: &mut wire,
             view: View {
                 now,
@@ -175,8 +174,6 @@ struct Frames<'a, 'b> {
     view: View<'a, WatchLock>,
     bytes: &'b [u8],
     most: Most,
-    /// Whether the first frame has waited in the throng's line. The others then need not.
-    has_turn: bool,
     asked: Asked<'b>,
     pieces: Pieces,
 }
@@ -269,7 +266,7 @@ impl<'b> Frames<'_, 'b> {
         let waits = self.wire.conn.outstanding() > 0 && frame.len() > TINY;
         if is_submitted(op) {
             let weight = cost::likely_weight(op, frame, &self.wire.conn, self.view, intake);
-            if !self.is_apart() && client.joins_line(self.wire, weight, self.has_turn) {
+            if !self.is_apart() && client.joins_line(self.wire, weight) {
                 return Some(Next::Ready);
             }
         } else if (waits || op.shows_znodes())

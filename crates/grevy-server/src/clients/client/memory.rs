@@ -7,12 +7,13 @@
 use super::{Client, Wire};
 use crate::clients::backlog::LARGE_OUTPUT;
 use crate::clients::intake::Intake;
-use crate::clients::trickle;
 use crate::clients::unsent::{has_window, unsent};
+use crate::clients::{throng, trickle};
 use grevy_node::Time;
 use grevy_node::connection::{CloseReason, OutputBuffer};
 use rustix::event::{PollFd, PollFlags, Timespec};
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 impl Client {
     /// Whether the next request waits in line until others are answered.
@@ -62,15 +63,14 @@ impl Client {
     }
 
     /// Whether a write of so many weighted bytes must wait in line. One that has waited passes.
-    /// `has_turn`: the write follows one that has just left the throng's line.
-    pub(super) fn joins_line(&self, wire: &mut Wire, bytes: usize, has_turn: bool) -> bool {
+    pub(super) fn joins_line(&self, wire: &mut Wire, bytes: usize) -> bool {
         if wire.has_joined() {
             return self.is_in_line();
         }
         let intake = &self.shared.clients.intake;
         let all = wire.weigh_under_way(intake) + bytes;
         if Intake::is_light(all) {
-            return !has_turn && self.joins_throng(wire);
+            return self.joins_throng(wire);
         }
         if !intake.is_full_for(all) {
             return false;
@@ -91,13 +91,18 @@ impl Client {
     /// Whether a light write must wait, because very many clients have some under way. If so, joins their line.
     #[inline]
     fn joins_throng(&self, wire: &mut Wire) -> bool {
+        if let Some(left) = wire.turn.checked_sub(1) {
+            wire.turn = left;
+            return false;
+        }
         let throng = &self.shared.clients.intake.throng;
         if !throng.is_full_for(wire.conn.writes_under_way() + 1) {
             return false;
         }
         // Begins first, because it may end at any moment.
         self.is_in_line.store(true, Ordering::Relaxed);
-        wire.has_place = throng.wait(self.id);
+        let due = Instant::now() + trickle::patience(wire.conn.timeout());
+        wire.has_place = throng.wait(self.id, due);
         if !wire.has_place {
             self.is_in_line.store(false, Ordering::Relaxed);
         }
@@ -124,6 +129,7 @@ impl Client {
         // Clients that were taken out of a line have room.
         if !self.is_in_line.swap(false, Ordering::AcqRel) {
             let intake = &self.shared.clients.intake;
+            wire.turn = throng::TURN - 1;
             intake.give_back(bytes);
             if had_place {
                 intake.throng.give_back();
