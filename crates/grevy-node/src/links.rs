@@ -143,9 +143,7 @@ impl Node {
             }
             Packet::Ping { heard: None, zxid } => {
                 if from_leader {
-                    let mut heard = self.heard_sessions(now, clients);
-                    heard.extend(self.heard_by_late(now));
-                    let heard = Some(heard);
+                    let heard = Some(self.report(now, clients));
                     self.peer.answer_ping(Packet::Ping { zxid, heard });
                 }
             }

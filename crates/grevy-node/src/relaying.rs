@@ -177,6 +177,10 @@ impl Node {
     pub(crate) fn relay_heard(&mut self, now: Now, link: LinkId, heard: &[(SessionId, i32)]) {
         let reported = self.revalidations.reports.entry(link).or_default();
         reported.at = now.time;
+        // Most answers to the pings for syncs name nobody.
+        if heard.is_empty() {
+            return;
+        }
         for (session, timeout) in heard {
             // No session has a timeout of zero or less.
             if !millis(*timeout).is_zero() {

@@ -42,6 +42,8 @@ const MANY_EVENTS: usize = if cfg!(debug_assertions) {
 };
 /// The wait of the next call for each event.
 const EVENT_REST: Duration = Duration::from_nanos(150);
+/// Least time between two searches for the sessions that a learner has heard, for each session. A search takes a tenth of it.
+const REPORT_REST: Duration = Duration::from_micros(2);
 
 /// A client that resumes a session at a learner.
 #[derive(Debug, Clone, Copy)]
@@ -317,6 +319,7 @@ impl Node {
         self.forwarding.forget(session, client);
         if self.clock.client(session) == Some(client)
             && heard > self.reported
+            && !self.peer.leads()
             && let Some(timeout) = self.clock.timeout_ms(session)
         {
             let timeout = i32::try_from(timeout).unwrap_or(i32::MAX);
@@ -330,12 +333,23 @@ impl Node {
         self.read_only.clock.detach(session, client, heard);
     }
 
+    /// Returns the sessions for the answer to a ping. Each sync may cause a ping, so a learner that has just looked
+    /// through many sessions leaves that to a later answer.
+    pub(crate) fn report(&mut self, now: Now, clients: &impl Clients) -> Vec<(SessionId, i32)> {
+        let sessions = u32::try_from(self.clock.len()).unwrap_or(u32::MAX);
+        let rest = REPORT_REST
+            .saturating_mul(sessions)
+            .min(self.config.tick / 8);
+        if self.reported > Time(0) && now.time - self.reported < rest {
+            return core::mem::take(&mut self.also_heard);
+        }
+        let mut heard = self.heard_sessions(now, clients);
+        heard.extend(self.heard_by_late(now));
+        heard
+    }
+
     /// Takes the sessions that this learner heard since the last call.
-    pub(crate) fn heard_sessions(
-        &mut self,
-        now: Now,
-        clients: &impl Clients,
-    ) -> Vec<(SessionId, i32)> {
+    fn heard_sessions(&mut self, now: Now, clients: &impl Clients) -> Vec<(SessionId, i32)> {
         let mut heard = core::mem::take(&mut self.also_heard);
         let since = self.reported;
         let is_heard = |client: ClientId, timeout: u32| {

@@ -115,9 +115,8 @@ impl Node {
         };
         for &(session, _) in &debtors {
             // A short lease would replace the long one.
-            if !self.slow_watchers.overload.holds(session) {
-                self.hold_writer(now, clients, session, Lease::Short);
-            }
+            let lease = Lease::from_flag(self.slow_watchers.overload.holds(session));
+            self.hold_writer(now, clients, session, lease);
         }
         for &session in &remote {
             self.hold_writer(now, clients, session, lease);

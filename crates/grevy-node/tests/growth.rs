@@ -24,6 +24,7 @@ use world::World;
 
 const SMALL: usize = 250;
 const TIMES: usize = 16;
+const PATIENCE: Duration = Duration::from_secs(30);
 /// Shorter times are noise.
 const LEAST: Duration = Duration::from_micros(50);
 
@@ -282,7 +283,6 @@ fn sessions_that_expire_together() {
 
 /// The leader dies while so many clients of each follower create ephemeral znodes, ten each.
 fn check_change_of_leader(local_sessions: bool) {
-    const PATIENCE: Duration = Duration::from_secs(30);
     check(
         |size| {
             let mut cluster = Cluster::new(3, 0, 1);
@@ -316,6 +316,32 @@ fn writes_that_wait_for_a_new_leader() {
 #[test]
 fn local_sessions_that_become_global_under_a_new_leader() {
     check_change_of_leader(true);
+}
+
+/// Each sync makes the leader ping its followers.
+#[test]
+fn syncs_beside_many_sessions_at_a_follower() {
+    check(
+        |size| {
+            let mut cluster = Cluster::new(3, 0, 1);
+            cluster.start_all();
+            cluster.all_serve(PATIENCE);
+            let leader = cluster.leader().unwrap();
+            let client = cluster.connect(leader);
+            for _ in 0..size {
+                cluster.connect((leader + 1) % 3);
+                cluster.finish_all();
+            }
+            (cluster, (leader, client, size))
+        },
+        |cluster, (leader, client, size)| {
+            for _ in 0..size / 10 {
+                cluster.sync(leader, client);
+                cluster.finish_all();
+            }
+            assert_eq!(cluster.replies(leader, client).len(), size / 10);
+        },
+    );
 }
 
 #[test]

@@ -12,6 +12,7 @@ use crate::time::Time;
 use crate::watches::Watches;
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use grevy_proto::acl::perms;
@@ -126,10 +127,13 @@ impl Connection {
             view.config.permits(list, perms::READ, &self.ids)
         });
         let before = self.output.len();
+        // A client also counts an event of a persistent watch for its other watches.
+        let sent = events
+            .iter()
+            .filter(|_| !back.is_asked && !back.fired.is_empty());
+        let sent: BTreeSet<_> = sent.map(|it| (it.kind as i32, &*it.path)).collect();
         for (kind, path) in &back.fired {
-            // A client also counts an event of a persistent watch for its other watches.
-            let is_same = |event: &Arc<PastEvent>| event.kind == *kind && event.path == *path;
-            if back.is_asked || !events.iter().any(is_same) {
+            if !sent.contains(&(*kind as i32, &**path)) {
                 self.append_event(Zxid(-1), *kind, path);
             }
         }

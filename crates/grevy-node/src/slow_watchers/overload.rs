@@ -17,7 +17,7 @@ const CALM_BEATS: u8 = 2;
 const MEMORY: u8 = 50;
 /// A writer goes on if another one has caused this many times as many events.
 const MINOR: u64 = 16;
-/// Most writers that are counted. Counting begins anew after that.
+/// Most writers that are counted. Counting begins anew after that, if possible only for those that are not held back.
 const MOST_WRITERS: usize = 16 * MOST_HELD;
 
 /// The events of other servers' clients in the last moments.
@@ -77,7 +77,10 @@ impl Overload {
     /// Counts the events of one write.
     pub fn count(&mut self, session: SessionId, events: usize) {
         if self.writers.len() >= MOST_WRITERS {
-            self.writers.clear();
+            self.writers.retain(|_, writer| writer.held.is_some());
+            if self.writers.len() > MOST_WRITERS - MOST_HELD {
+                self.writers.clear();
+            }
         }
         let writer = self.writers.entry(session).or_default();
         writer.is_repeated = writer.events > 0;

@@ -213,11 +213,12 @@ impl Turn {
     fn is_next(&mut self, driver: &Driver, node: &mut Node) -> bool {
         let tree = driver.tree.glance();
         let has_turn = node.take_turn(driver.clock.now(), &tree);
-        let under_way = node.long_writes() + node.long_ends(&tree);
-        if !has_turn || under_way >= VERY_LONG {
+        // Counting looks at all requests under way.
+        let under_way = has_turn.then(|| node.long_writes() + node.long_ends(&tree));
+        let Some(under_way) = under_way.filter(|effort| *effort < VERY_LONG) else {
             self.has_waited = true;
             return false;
-        }
+        };
         // Messages that came while the node was busy go first.
         if !driver.waiting.is_empty() {
             return false;
