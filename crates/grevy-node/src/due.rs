@@ -83,15 +83,15 @@ impl Node {
         clients: &impl Clients,
     ) {
         while self.has_answered_sync() {
-            let (session, client) = match self.answered_syncs.pop_front() {
-                Some((_, SyncOf::Client(session, client))) => (session, client),
+            let (session, client, number) = match self.answered_syncs.pop_front() {
+                Some((_, SyncOf::Client(session, client, number))) => (session, client, number),
                 Some((_, SyncOf::Resuming(session, client))) => {
                     self.caught_up(now, clients, session, client);
                     continue;
                 }
                 Some((_, SyncOf::Observer(_))) | None => continue,
             };
-            if let Some(path) = self.forwarding.take_sync(session, client) {
+            if let Some(path) = self.forwarding.take_sync(session, client, number) {
                 let view = self.view(now, tree, watches);
                 clients.with(client, |c| {
                     c.complete(ErrorCode::Ok, |out| path.encode(out), view);

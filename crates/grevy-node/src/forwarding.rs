@@ -33,6 +33,8 @@ pub(crate) struct Waiting {
     pub kind: Kind,
     /// First zxid of the epoch in which it was sent to the present or last leader.
     pub sent: Option<Zxid>,
+    /// The number under which it was last sent, if it is a sync.
+    number: u64,
 }
 
 /// The event that completes a request.
@@ -60,6 +62,7 @@ impl Waiting {
             request,
             kind,
             sent: None,
+            number: 0,
         }
     }
 
@@ -92,12 +95,14 @@ impl Waiting {
         self.sent.is_none() && !self.waits_for_nothing()
     }
 
-    /// Returns the owner of a sync, because the leader's answer does not name it.
-    fn sync(&self) -> Option<SyncOf> {
-        match self.kind {
-            Kind::Sync { .. } => Some(SyncOf::Client(self.request.session, self.client)),
-            _ => None,
-        }
+    /// Gives a sync that is sent the number behind `last`. Returns its owner, because the leader's answer names none.
+    fn number_sync(&mut self, last: &mut u64) -> Option<SyncOf> {
+        let Kind::Sync { .. } = self.kind else {
+            return None;
+        };
+        *last += 1;
+        self.number = *last;
+        Some(SyncOf::Client(self.request.session, self.client, *last))
     }
 
     /// Returns the packet for the leader; `None` if the request only waits for its turn.
@@ -124,8 +129,8 @@ pub(crate) fn sync_request(session: SessionId, path: &str) -> Packet {
 /// The owner of a sync.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SyncOf {
-    /// A client of this server.
-    Client(SessionId, ClientId),
+    /// A client of this server, and the sync's number. A later write may complete a sync ahead of its answer.
+    Client(SessionId, ClientId, u64),
     /// This server, for a client that resumes a session.
     Resuming(SessionId, ClientId),
     /// An observer that this follower serves.
@@ -138,6 +143,8 @@ pub(crate) struct Forwarding {
     sessions: BTreeMap<SessionId, VecDeque<Waiting>>,
     /// Owners of the syncs that the leader has not answered, oldest first: its answers name none.
     syncs: VecDeque<SyncOf>,
+    /// The number of the last sync that was sent for a client.
+    last_sync: u64,
     count: usize,
     /// Sessions whose oldest request may wait only for its turn, or be held back.
     due: Vec<SessionId>,
@@ -168,10 +175,10 @@ impl Forwarding {
     }
 
     /// Adds a request, to be sent with [`Waiting::packet`].
-    pub fn push(&mut self, waiting: Waiting) {
+    pub fn push(&mut self, mut waiting: Waiting) {
         let session = waiting.request.session;
         if waiting.sent.is_some() {
-            self.syncs.extend(waiting.sync());
+            self.syncs.extend(waiting.number_sync(&mut self.last_sync));
         }
         self.sessions.entry(session).or_default().push_back(waiting);
         self.count += 1;
@@ -220,7 +227,7 @@ impl Forwarding {
             }
             if let Some(packet) = waiting.packet() {
                 waiting.sent = Some(epoch);
-                self.syncs.extend(waiting.sync());
+                self.syncs.extend(waiting.number_sync(&mut self.last_sync));
                 packets.push(packet);
             }
         }
@@ -277,10 +284,16 @@ impl Forwarding {
         self.syncs.push_back(SyncOf::Observer(observer));
     }
 
-    /// Takes the session's oldest request, if it is a sync of this connection.
-    pub fn take_sync(&mut self, session: SessionId, client: ClientId) -> Option<Box<str>> {
+    /// Takes the session's oldest request, if it is this connection's sync with this number.
+    pub fn take_sync(
+        &mut self,
+        session: SessionId,
+        client: ClientId,
+        number: u64,
+    ) -> Option<Box<str>> {
         let first = self.sessions.get(&session)?.front()?;
-        if first.client != client || !matches!(first.kind, Kind::Sync { .. }) {
+        let is_meant = first.client == client && first.number == number;
+        if !is_meant || !matches!(first.kind, Kind::Sync { .. }) {
             return None;
         }
         match self.take_first(session)?.kind {
@@ -366,13 +379,34 @@ mod tests {
         });
         forwarding.push(write(2));
         assert!(forwarding.take_write(S, Xid(3), ANY).is_none());
-        let expected = SyncOf::Client(S, ClientId(1));
+        let expected = SyncOf::Client(S, ClientId(1), 1);
         assert_eq!(forwarding.sync_answered(), Some(expected));
-        assert!(forwarding.take_sync(S, ClientId(1)).is_none());
+        assert!(forwarding.take_sync(S, ClientId(1), 1).is_none());
         assert!(forwarding.take_write(S, Xid(1), ANY).is_some());
-        assert_eq!(forwarding.take_sync(S, ClientId(1)), Some("/".into()));
+        assert_eq!(forwarding.take_sync(S, ClientId(1), 1), Some("/".into()));
         assert!(forwarding.take_write(S, Xid(2), ANY).is_some());
         assert_eq!(forwarding.len(), 0);
+    }
+
+    #[test]
+    fn the_answer_to_a_passed_sync_completes_no_later_one() {
+        let sent_sync = || Waiting {
+            sent: Some(Zxid(0)),
+            ..sync()
+        };
+        let mut forwarding = Forwarding::default();
+        forwarding.push(sent_sync());
+        forwarding.push(write(1));
+        let (passed, _) = forwarding.take_write(S, Xid(1), ANY).unwrap();
+        assert_eq!(passed.len(), 1);
+        forwarding.push(sent_sync());
+        let completed = [(); 2].map(|()| match forwarding.sync_answered() {
+            Some(SyncOf::Client(session, client, number)) => {
+                forwarding.take_sync(session, client, number).is_some()
+            }
+            other => panic!("{other:?}"),
+        });
+        assert_eq!(completed, [false, true]);
     }
 
     #[test]
@@ -431,7 +465,7 @@ mod tests {
         let refused = forwarding.take_refusal(S).map(|waiting| waiting.kind);
         assert!(matches!(refused, Some(Kind::Refusal(ErrorCode::NoAuth))));
         assert_eq!(sent(&forwarding.release(S, Zxid(0), may_not)), [0]);
-        let expected = SyncOf::Client(S, ClientId(1));
+        let expected = SyncOf::Client(S, ClientId(1), 1);
         assert_eq!(forwarding.sync_answered(), Some(expected));
         assert!(forwarding.take_refusal(S).is_none());
     }

@@ -192,6 +192,12 @@ impl Node {
         reported.heard.retain(|_, heard| is_live(heard));
     }
 
+    /// Whether an observer has become late with its report since this follower's last search for heard sessions.
+    pub(crate) fn has_newly_late_observer(&self, now: Now) -> bool {
+        let mut reports = self.revalidations.reports.values();
+        reports.any(|it| (self.reported..now.time).contains(&(it.at + self.config.tick)))
+    }
+
     /// Live sessions of observers that are late with their reports, which may have heard them. To the
     /// leader this follower is punctual, so it would not wait for them. Each session is returned until
     /// its timeout after the last report that named it, and so ends after twice that time.

@@ -99,7 +99,13 @@ impl Node {
         // The first report to a new leader names all sessions of this server. The leader keeps them if a later report is late.
         let epoch = self.peer.epoch();
         let is_new = self.served_in.replace(epoch) != Some(epoch);
-        self.reported = if is_new { Time(0) } else { now.time };
+        // The last report to the same leader may have been lost with the connection.
+        let tick = u64::try_from(self.config.tick.as_micros()).unwrap_or(u64::MAX);
+        self.reported = Time(if is_new {
+            0
+        } else {
+            self.reported.0.saturating_sub(tick)
+        });
         self.open_service();
         // Waiting requests come after this transaction, or sequential znodes get old numbers again.
         if self.decides_writes()

@@ -172,7 +172,8 @@ impl SessionClock {
 
     /// Replaces all sessions, as this server begins to serve. Each has its full timeout from `now`,
     /// and no extra tick: after a restart, clients often wait just that long for the ephemeral
-    /// znodes of their old session to go. Connections of this server keep their sessions. Returns
+    /// znodes of their old session to go. Connections of this server keep their sessions, with the
+    /// timeouts that they were told. Returns
     /// the connections whose sessions no longer exist.
     pub fn restart(
         &mut self,
@@ -182,9 +183,13 @@ impl SessionClock {
         let mut before = core::mem::take(&mut self.sessions);
         self.deadlines.clear();
         for (session, timeout) in sessions {
-            let client = match before.remove(&session).and_then(|entry| entry.owner) {
-                Some(Owner::Client(client)) => Some(client),
-                _ => None,
+            let (client, timeout) = match before.remove(&session) {
+                Some(Session {
+                    owner: Some(Owner::Client(client)),
+                    timeout_ms,
+                    ..
+                }) => (Some(client), Duration::from_millis(timeout_ms.into())),
+                _ => (None, timeout),
             };
             self.open_until(session, timeout, now + timeout);
             if let (Some(client), Some(entry)) = (client, self.sessions.get_mut(&session)) {

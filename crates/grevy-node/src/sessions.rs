@@ -340,7 +340,8 @@ impl Node {
         let rest = REPORT_REST
             .saturating_mul(sessions)
             .min(self.config.tick / 8);
-        if self.reported > Time(0) && now.time - self.reported < rest {
+        let is_recent = self.reported > Time(0) && now.time - self.reported < rest;
+        if is_recent && !self.has_newly_late_observer(now) {
             return core::mem::take(&mut self.also_heard);
         }
         let mut heard = self.heard_sessions(now, clients);

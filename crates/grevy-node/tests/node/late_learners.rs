@@ -72,3 +72,26 @@ fn a_new_leader_waits_for_a_late_follower_whose_client_was_idle_since_the_electi
     });
     assert_eq!(is_open, [true, false]);
 }
+
+#[test]
+fn a_session_that_was_resumed_with_a_longer_timeout_keeps_it_under_a_new_leader() {
+    for step in [1, 2] {
+        let (mut cluster, roles) = started(|cluster| {
+            cluster.configure(|config| config.min_session_timeout = 2 * TICK);
+        });
+        let (old, at) = (roles[0], roles[step]);
+        let first = cluster.ask_with_timeout(at, SessionId::NONE, false, 1000);
+        cluster.finish_all();
+        let session = cluster.session(at, first).unwrap();
+        let client = cluster.resume(at, session);
+        cluster.finish_all();
+        cluster.kill(old);
+        let has_changed = |it: &Cluster| it.leader().is_some() && it.serves(at);
+        cluster.run_within("a new leader", Duration::from_secs(30), has_changed);
+        let is_open = [8, 4].map(|seconds| {
+            cluster.run_for(Duration::from_secs(seconds));
+            cluster.session(at, client).is_some()
+        });
+        assert_eq!(is_open, [true, false], "server {at}");
+    }
+}

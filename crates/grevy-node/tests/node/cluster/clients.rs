@@ -13,6 +13,17 @@ impl Cluster {
 
     /// Asks for a session. `read_only`: the client accepts a server without a leader.
     pub fn ask_session(&mut self, at: usize, session: SessionId, read_only: bool) -> ClientId {
+        self.ask_with_timeout(at, session, read_only, 10_000)
+    }
+
+    /// Like [`Cluster::ask_session`], with a `timeout` in ms.
+    pub fn ask_with_timeout(
+        &mut self,
+        at: usize,
+        session: SessionId,
+        read_only: bool,
+        timeout: i32,
+    ) -> ClientId {
         let id = ClientId(self.next_client);
         self.next_client += 1;
         let mut connection = Connection::new(id, IpAddr::V4(Ipv4Addr::LOCALHOST), self.now.time);
@@ -24,7 +35,7 @@ impl Cluster {
         let request = ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: Zxid::ZERO,
-            timeout: 10_000,
+            timeout,
             session,
             password: Some(&password),
             read_only: Some(read_only),
