@@ -92,7 +92,8 @@ pub struct Wire {
     in_throng: u8,
     /// Whether it waits in the throng's line, or has room reserved there.
     has_place: bool,
-    /// Number of further writes that need not join that line, because an earlier one has just waited.
+    /// Number of further writes that need not join that line, because an earlier one has just waited. They count
+    /// as under way.
     turn: u8,
     /// When its next request, a long write, first needed a [pass](crate::clients::uploads).
     upload_since: Option<Time>,
@@ -165,14 +166,15 @@ impl Wire {
         } else {
             let bytes = self.weigh_under_way(intake);
             intake.count(&mut self.under_way, bytes);
+            let writes = self.conn.writes_under_way();
+            if writes == 0 {
+                self.turn = 0;
+            }
             if Intake::is_light(bytes) {
-                light = self.conn.writes_under_way();
+                light = writes + usize::from(self.turn);
             }
         }
         intake.throng.count(&mut self.in_throng, light);
-        if self.turn > 0 && self.conn.writes_under_way() == 0 {
-            self.turn = 0;
-        }
     }
 
     /// Whether the next write waits in a line, or has room reserved.

@@ -349,6 +349,9 @@ impl<'b> Frames<'_, 'b> {
         let notebook = wire.conn.take_notebook();
         let asker = client.asker(&wire.conn);
         shared.load.take_back(notebook, asker);
+        if wire.turn > 0 && self.asked.handled == self.bytes.len() && client.unreceived() == 0 {
+            wire.turn = 0;
+        }
         wire.count_under_way(&shared.clients.intake);
         client.account_long(wire);
         let replies = wire.conn.stats().replies - replies_before;
