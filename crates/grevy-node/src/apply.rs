@@ -58,8 +58,8 @@ struct Slice {
 }
 
 impl Slice {
-    /// Whether others must read now. Sending costs the same for one collected event or many. So finding the
-    /// watchers of more events may take as long as sending will.
+    /// Whether others must read now. Sending costs the same for one collected event or many. Finding the
+    /// watchers of more events may therefore take as long as sending will.
     fn is_full(&self) -> bool {
         let further = |work| COLLECTING + self.finding.min(work / EVENTS);
         self.changes + self.finding >= SLICE + self.waiting.map_or(0, further)

@@ -6,8 +6,8 @@
 //! between two events, but nobody the new state before all are sent.
 //!
 //! Events that follow each other and have the same watchers form a *run*, also [across transactions](collector).
-//! Each watcher gets a run in one step. Many watchers [share](shared) its bytes. So the work for a thousand
-//! events with a thousand watchers is little more than finding these watchers.
+//! Each watcher gets a run in one step. Many watchers [share](shared) its bytes. The work for a thousand
+//! events with a thousand watchers is then little more than finding these watchers.
 
 mod collector;
 mod delivery;

@@ -95,7 +95,7 @@ impl Waiting {
         self.sent.is_none() && !self.waits_for_nothing()
     }
 
-    /// Gives a sync that is sent the number behind `last`. Returns its owner, because the leader's answer names none.
+    /// Gives the next number to a sync that is sent. Returns its owner, because the leader's answer names none.
     fn number_sync(&mut self, last: &mut u64) -> Option<SyncOf> {
         let Kind::Sync { .. } = self.kind else {
             return None;

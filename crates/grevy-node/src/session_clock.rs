@@ -173,8 +173,7 @@ impl SessionClock {
     /// Replaces all sessions, as this server begins to serve. Each has its full timeout from `now`,
     /// and no extra tick: after a restart, clients often wait just that long for the ephemeral
     /// znodes of their old session to go. Connections of this server keep their sessions, with the
-    /// timeouts that they were told. Returns
-    /// the connections whose sessions no longer exist.
+    /// timeouts that they were told. Returns the connections whose sessions no longer exist.
     pub fn restart(
         &mut self,
         sessions: impl Iterator<Item = (SessionId, Duration)>,

@@ -349,7 +349,7 @@ impl Node {
         heard
     }
 
-    /// Takes the sessions that this learner heard since the last call.
+    /// Takes the sessions that this learner heard since its last search.
     fn heard_sessions(&mut self, now: Now, clients: &impl Clients) -> Vec<(SessionId, i32)> {
         let mut heard = core::mem::take(&mut self.also_heard);
         let since = self.reported;

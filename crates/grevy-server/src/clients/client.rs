@@ -88,12 +88,11 @@ pub struct Wire {
     pub under_way: usize,
     /// Weighted bytes of its next write, if that waits in line or has room reserved; see [`Intake`].
     next_write: usize,
-    /// Its writes under way, as counted for the [throng](crate::clients::throng).
+    /// Its writes under way and the rest of its turn, as counted for the [throng](crate::clients::throng).
     in_throng: u8,
     /// Whether it waits in the throng's line, or has room reserved there.
     has_place: bool,
-    /// Number of further writes that need not join that line, because an earlier one has just waited. They count
-    /// as under way.
+    /// Number of further writes that need not join that line, because an earlier one has just got room in either line.
     turn: u8,
     /// When its next request, a long write, first needed a [pass](crate::clients::uploads).
     upload_since: Option<Time>,

@@ -2,7 +2,8 @@
 //!
 //! The [intake](super::intake) lets each client have thirty short writes under way. With thousands of such clients, any
 //! further write would wait for a hundred thousand. Beyond a limit, these clients therefore take turns in a line of their
-//! own. A client with two writes or fewer does not join this line. Nobody waits for long, because pings wait behind writes.
+//! own. A client with two writes or fewer does not join this line. The wait is limited, because a client's pings
+//! wait behind its write.
 
 use grevy_node::ClientId;
 use parking_lot::Mutex;
