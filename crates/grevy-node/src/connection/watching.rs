@@ -22,7 +22,7 @@ pub(crate) enum Lag {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Frames<'a> {
     pub bytes: &'a [u8],
-    /// The same bytes, if they need not be copied.
+    /// A shared copy of the bytes, if there is one.
     pub shared: Option<&'a Arc<SharedFrames>>,
     /// Number of events.
     pub count: usize,

@@ -35,7 +35,7 @@ pub(crate) struct Throng {
 struct Line {
     /// Each connection with the time at which it is due, by its number.
     waiting: BTreeMap<u64, (ClientId, Instant)>,
-    /// The same times and numbers.
+    /// Their numbers, in the order in which they are due.
     due: BTreeSet<(Instant, u64)>,
     joined: u64,
 }
