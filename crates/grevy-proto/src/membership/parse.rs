@@ -55,6 +55,8 @@ impl Line {
 pub struct Lines {
     members: BTreeMap<ServerId, Member>,
     groups: BTreeMap<i64, BTreeSet<ServerId>>,
+    /// The servers of all groups.
+    grouped: BTreeSet<ServerId>,
     weights: BTreeMap<ServerId, u32>,
 }
 
@@ -67,10 +69,10 @@ impl Lines {
                 None => Ok(()),
             },
             Line::Group(id, group) => {
-                let mut grouped = self.groups.values().flatten();
-                if let Some(both) = grouped.find(|server| group.contains(server)) {
+                if let Some(both) = group.iter().find(|server| self.grouped.contains(server)) {
                     return Err(Cause::InManyGroups(*both));
                 }
+                self.grouped.extend(&group);
                 match self.groups.insert(id, group) {
                     Some(_) => Err(Cause::SecondGroup(id)),
                     None => Ok(()),
@@ -89,6 +91,7 @@ impl Lines {
             members,
             groups,
             mut weights,
+            ..
         } = self;
         let voters: BTreeSet<ServerId> = voters(&members).collect();
         let quorum = if groups.is_empty() && weights.is_empty() {

@@ -5,6 +5,7 @@ use super::parse::{server_id, voters};
 use super::{EnsembleMembers, Member, MembershipError, Quorum};
 use crate::{ErrorCode, HostPort, ServerId};
 use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
 use core::fmt;
 use core::net::IpAddr;
 
@@ -127,24 +128,55 @@ impl EnsembleMembers {
             let id = server_id(text).ok_or_else(|| ReconfigError::Leaving(text.into()))?;
             members.remove(&id);
         }
+        let mut used = UsedAddresses::default();
+        members
+            .iter()
+            .for_each(|(id, member)| used.add(*id, member));
         for text in list(joining) {
             let (id, member) = joiner(text).ok_or_else(|| ReconfigError::Joining(text.into()))?;
-            for (&by, other) in members.iter().filter(|(other, _)| **other != id) {
-                let mut own = member.own_addresses();
-                if let Some(address) = own.find(|own| other.own_addresses().any(|a| a == *own)) {
-                    return Err(ReconfigError::AddressInUse {
-                        server: id,
-                        address,
-                        by,
-                    });
-                }
+            if let Some(before) = members.get(&id) {
+                used.remove(id, before);
             }
+            used.check(id, &member)?;
+            used.add(id, &member);
             members.insert(id, member);
         }
         Ok(Self {
             version: self.version,
             quorum: Quorum::majority(voters(&members)),
             members,
+        })
+    }
+}
+
+/// The servers that have each address. A request may name thousands of servers, and whole memberships may share addresses.
+#[derive(Default)]
+struct UsedAddresses(BTreeMap<HostPort, BTreeSet<ServerId>>);
+
+impl UsedAddresses {
+    fn add(&mut self, id: ServerId, member: &Member) {
+        for address in member.own_addresses() {
+            self.0.entry(address).or_default().insert(id);
+        }
+    }
+
+    fn remove(&mut self, id: ServerId, member: &Member) {
+        for address in member.own_addresses() {
+            self.0.entry(address).or_default().remove(&id);
+        }
+    }
+
+    /// Refuses a joining server that has an address of another one.
+    fn check(&self, server: ServerId, member: &Member) -> Result<(), ReconfigError> {
+        member.own_addresses().try_for_each(|address| {
+            match self.0.get(&address).and_then(BTreeSet::first) {
+                Some(&by) => Err(ReconfigError::AddressInUse {
+                    server,
+                    address,
+                    by,
+                }),
+                None => Ok(()),
+            }
         })
     }
 }
