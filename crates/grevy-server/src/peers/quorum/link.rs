@@ -24,6 +24,10 @@ const MAX_QUEUED: usize = 256 << 20;
 /// Bytes that may wait behind a snapshot. The other end is alive as long as it reads that, and
 /// would have to start again if it were disconnected.
 const MAX_BEHIND_SNAPSHOT: usize = 1 << 30;
+/// Packets from this size on raise these limits, in bytes. Only a very high `jute.maxbuffer` allows them.
+const HUGE: usize = MAX_QUEUED / 16;
+/// Number of such packets that may wait besides. Each of seven servers may have one under way.
+const HUGE_PACKETS: usize = 8;
 /// Size of a piece of output, in bytes. Pieces save moving data when the output grows.
 const PIECE: usize = 128 << 10;
 /// Extra bytes in a piece, for most packets that exceed its size.
@@ -62,6 +66,8 @@ struct Out {
     /// Bytes that wait to be sent, and their limit.
     queued: usize,
     limit: usize,
+    /// Bytes of the largest [huge](HUGE) packet since the queue was last empty.
+    largest: usize,
     /// Whether the task is sending a snapshot, which nothing may interrupt.
     is_streaming: bool,
     /// Whether the link ends once the queue is sent.
@@ -101,6 +107,7 @@ impl Default for Out {
             sent: 0,
             queued: 0,
             limit: MAX_QUEUED,
+            largest: 0,
             is_streaming: false,
             is_ending: false,
             is_over: false,
@@ -124,8 +131,20 @@ impl Out {
         if let Some(Piece::Bytes(bytes)) = self.pieces.back_mut() {
             let before = bytes.len();
             packet.encode(bytes);
-            self.queued += bytes.len() - before;
+            let len = bytes.len() - before;
+            if self.queued == 0 {
+                self.largest = 0;
+            }
+            if len >= HUGE {
+                self.largest = self.largest.max(len);
+            }
+            self.queued += len;
         }
+    }
+
+    /// Whether more waits than a live server would leave unread.
+    fn is_too_long(&self) -> bool {
+        self.queued.saturating_sub(self.limit) / HUGE_PACKETS > self.largest
     }
 
     /// Restores the usual limit once no snapshot is queued and the queue is within that limit.
@@ -215,7 +234,7 @@ impl Link {
         }
         for packet in packets {
             out.push(packet);
-            if out.queued > out.limit {
+            if out.is_too_long() {
                 *out = Out {
                     is_over: true,
                     ..Out::default()
@@ -416,6 +435,24 @@ mod tests {
             let limit = delivery_limit(dialled, Duration::from_secs(patience));
             assert_eq!(limit, expected.map(Duration::from_secs));
         }
+    }
+
+    #[test]
+    fn a_huge_packet_has_room_beyond_the_limit_until_the_queue_is_empty() {
+        let packet = |len| Packet::Proposal {
+            zxid: Zxid(1),
+            entry: vec![0; len].into(),
+        };
+        let mut out = Out {
+            limit: 1000,
+            ..Out::default()
+        };
+        out.push(&packet(HUGE));
+        out.push(&packet(2000));
+        assert!(!out.is_too_long());
+        out.queued = 0;
+        out.push(&packet(2000));
+        assert!(out.is_too_long());
     }
 
     #[test]
