@@ -63,6 +63,12 @@ impl Lookout {
         }
     }
 
+    /// Forgets the log that is being written, because the server itself may delete it next.
+    pub fn forget_log(&mut self, shared: &Shared) {
+        self.log = None;
+        shared.needed.lock().log = None;
+    }
+
     /// Notes the last log, and writes missing epoch files and a deleted log anew, before the log's thread
     /// ends.
     pub fn end(&mut self, shared: &Shared, files: &mut Files) {

@@ -89,6 +89,11 @@ impl fmt::Debug for Received {
 }
 
 impl LogItem {
+    /// Whether the task may delete logs.
+    pub(super) fn rewrites(&self) -> bool {
+        matches!(self, Self::Truncate { .. } | Self::Install(..))
+    }
+
     /// Whether it has entries to be written.
     pub fn is_entry(&self) -> bool {
         matches!(self, Self::Append { .. } | Self::AppendAll(_))

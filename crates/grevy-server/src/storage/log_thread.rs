@@ -157,6 +157,10 @@ pub fn run(shared: &Arc<Shared>, mut files: Files, helpers: &mut Helpers) -> boo
             continue;
         }
         began = Instant::now();
+        // A failure in the same batch would leave the name of a deleted log behind.
+        if batch.iter().any(LogItem::rewrites) {
+            lookout.forget_log(shared);
+        }
         match write(shared, files, helpers, batch.drain(..)) {
             Ok((kept, Next::GoOn)) => {
                 files = kept;
