@@ -344,23 +344,24 @@ impl Peer {
 
     /// Ends the present role.
     fn look(&mut self, now: Time, why: String) {
-        let until = match self.role {
-            // The delay keeps observers from coming all together.
-            Role::Learning(_) if !self.common.is_voter(self.common.me) => {
-                let limits = self.common.limits;
-                let mut delay = self.common.draw(limits.observer_election_delay);
-                if limits.observer_masters && self.masters.is_empty() {
-                    delay += self.common.draw(limits.observer_reconnect_delay);
-                }
-                now + delay
-            }
-            Role::Learning(ref learner) if !learner.serves() => {
-                self.failed_joins += 1;
-                now + pause_after(self.failed_joins)
-            }
-            _ => now,
+        let Role::Learning(learner) = &self.role else {
+            return self.leave(now, now, why);
         };
-        self.leave(now, until, why);
+        let mut delay = Duration::ZERO;
+        // An observer that has further followers to try goes on to the next one.
+        if !learner.serves() && (self.masters.is_empty() || self.common.is_voter(self.common.me)) {
+            self.failed_joins += 1;
+            delay = pause_after(self.failed_joins);
+        }
+        // The random delay keeps observers from coming all together.
+        if !self.common.is_voter(self.common.me) {
+            let limits = self.common.limits;
+            delay += self.common.draw(limits.observer_election_delay);
+            if limits.observer_masters && self.masters.is_empty() {
+                delay += self.common.draw(limits.observer_reconnect_delay);
+            }
+        }
+        self.leave(now, now + delay, why);
     }
 
     /// Ends the present role, and looks for a leader from `until` on.

@@ -208,7 +208,19 @@ fn learners_of_a_server_that_votes_for_another_are_sent_away() {
 
 #[test]
 fn failed_joins_are_repeated_ever_more_seldom() {
-    let mut peer = start(1);
+    let expected = [0, 0, 10, 20, 40, 80, 160, 320, 640, 1000, 1000, 1000];
+    assert_eq!(pauses_after_failed_joins(start(1)), expected);
+    let members = alloc::format!("{MEMBERS}\nserver.4=d:1:2:observer");
+    let limits = Limits {
+        observer_election_delay: Duration::ZERO,
+        ..Limits::default()
+    };
+    let observer = start_in(4, &members, limits);
+    assert_eq!(pauses_after_failed_joins(observer), expected);
+}
+
+/// Returns the pauses between twelve attempts, in ms.
+fn pauses_after_failed_joins(mut peer: Peer) -> Vec<u128> {
     let mut now = Time(0);
     let mut pauses = Vec::new();
     for _ in 0..12 {
@@ -232,10 +244,7 @@ fn failed_joins_are_repeated_ever_more_seldom() {
             peer.handle_timeout(now);
         }
     }
-    assert_eq!(
-        pauses,
-        [0, 0, 10, 20, 40, 80, 160, 320, 640, 1000, 1000, 1000]
-    );
+    pauses
 }
 
 /// Perhaps nobody can reach the server, though all hear it: the others do without it for a while.
