@@ -32,8 +32,8 @@ const TXN: usize = 4;
 const COLLECTING: usize = 3 * TXN;
 /// Sending this many events, each to another watcher, takes about as long as a change.
 const EVENTS: usize = 2;
-/// Returning this many bytes of data to the system takes about as long as a change.
-const FREED: usize = 2048;
+/// Returning this many bytes to the system, or copying them for a snapshot, takes about as long as a change.
+const MOVED: usize = 2048;
 /// Number of events from which on the writer's reply is sent ahead of them.
 const MANY: usize = 100;
 /// An entry that is longer is decoded without the tree, in bytes.
@@ -228,7 +228,7 @@ impl Node {
                         txn: &txn,
                         origin,
                     };
-                    let size = access.tree().approximate_data_size();
+                    let before = Sizes::of(access.tree());
                     let finding = self.apply(now, committed, access, watches, clients);
                     let lists = access.tree().return_lists();
                     self.turns.applied(now.time, &entry);
@@ -237,13 +237,16 @@ impl Node {
                     }
                     slice.waiting = clients.settle();
                     slice.finding += finding;
-                    slice.changes += TXN + len(&txn) + freeing(size, access.tree());
+                    slice.changes += TXN + len(&txn) + before.work_until(access.tree());
                     slice.changes += self.charge_events(now, clients);
                     if !self.compare_digest(now, header.zxid, digest, access.tree()) {
                         return false;
                     }
                     if !lists.is_empty() {
                         access.apart(|| drop((txn, lists)));
+                    }
+                    if let Some(tables) = self.pending.take_oversized() {
+                        access.apart(|| drop(tables));
                     }
                 }
                 Queued::Sync { client, path, .. } => {
@@ -451,11 +454,11 @@ impl Node {
         };
         let applied = loop {
             let tree = access.tree();
-            let size = tree.approximate_data_size();
+            let before = Sizes::of(tree);
             if let Some(applied) = tree.apply_slice(header, txn, &mut progress, STEP, &mut note) {
                 break applied;
             }
-            work.set(work.get() + STEP + freeing(size, tree));
+            work.set(work.get() + STEP + before.work_until(tree));
             if work.get() >= SLICE {
                 work.set(0);
                 access.apart(|| ());
@@ -526,9 +529,26 @@ fn decode_apart<'a>(
     Ok(decoded)
 }
 
-/// The work for the data that the tree has lost since it had this size, in changes.
-fn freeing(size: i64, tree: &Tree) -> usize {
-    usize::try_from(size - tree.approximate_data_size()).map_or(0, |bytes| bytes / FREED)
+/// The sizes that tell how much a short change has freed or copied.
+struct Sizes {
+    data: i64,
+    ahead: usize,
+}
+
+impl Sizes {
+    fn of(tree: &Tree) -> Self {
+        Self {
+            data: tree.approximate_data_size(),
+            ahead: tree.snapshot_ahead_len(),
+        }
+    }
+
+    /// The work for the data that the tree has lost or has copied for a snapshot since then, in changes.
+    fn work_until(&self, tree: &Tree) -> usize {
+        let now = Self::of(tree);
+        let freed = usize::try_from(self.data - now.data).unwrap_or(0);
+        (freed + now.ahead.saturating_sub(self.ahead)) / MOVED
+    }
 }
 
 /// The number of parts that a transaction lists.
@@ -537,5 +557,32 @@ fn len(txn: &Txn<'_>) -> usize {
         Txn::Multi(parts) => parts.len(),
         Txn::CloseSession(paths) => paths.as_ref().map_or(0, Vec::len),
         _ => 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloc::vec;
+    use grevy_proto::Zxid;
+    use grevy_tree::TreeConfig;
+
+    #[test]
+    fn data_that_a_change_frees_or_copies_for_a_snapshot_counts_as_work() {
+        let mut tree = Tree::new(TreeConfig {
+            hash_seed: 1,
+            extended_types: false,
+            emulate_353_ttl: false,
+            digest: true,
+        });
+        let set = |tree: &mut Tree, len| {
+            let before = Sizes::of(tree);
+            tree.set_config(&vec![0; len], Zxid(1), 0);
+            before.work_until(tree)
+        };
+        assert_eq!(set(&mut tree, 100 * MOVED), 0);
+        tree.start_snapshot();
+        let works = [100, 100, 30].map(|len| set(&mut tree, len * MOVED));
+        assert_eq!(works, [100, 0, 70]);
     }
 }

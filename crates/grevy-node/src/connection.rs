@@ -297,9 +297,11 @@ impl Connection {
         self.unanswered.weight()
     }
 
-    /// Bytes of the reads that are accepted but wait, and expected bytes of their answers.
+    /// Bytes of the reads that are accepted but wait, and expected bytes of their answers. Includes events that are
+    /// kept back until the client knows what it has missed.
     pub fn bytes_expected(&self) -> usize {
-        self.unanswered.expected()
+        let held = self.looking_back.as_ref().map_or(0, |back| back.memory());
+        self.unanswered.expected() + held
     }
 
     /// Whether the next frame may be handed in: not while the session is being opened, nor while

@@ -4,7 +4,7 @@
 use crate::auth;
 use crate::request::{Request, named_path};
 use alloc::string::String;
-use grevy_proto::dialect::{Part, decode_parts};
+use grevy_proto::dialect::{Part, alone, decode_parts};
 use grevy_proto::multi::{MultiOp, MultiOps};
 use grevy_proto::txn::TxnHeader;
 use grevy_proto::{Decode as _, Id, OpCode, Reader, SessionId};
@@ -18,6 +18,10 @@ pub const VERY_LONG: usize = 512 << 10;
 const BARE_PATH: usize = 3;
 /// Effort for each znode that a write deletes, if the paths are not known. It equals that for a short path.
 const UNNAMED: usize = 40;
+/// Bytes of a path that take as long as deleting a znode with a short path.
+const LONG_PATH: usize = 256;
+/// The number of znodes that a deletion of a subtree counts for besides its own. It looks at all writes under way.
+const SEARCH: usize = 50;
 /// Weight of each byte in a write that is not long.
 const BYTE: usize = 16;
 /// Further weight of each byte in the parts of a multi, or in an access control list.
@@ -95,10 +99,16 @@ pub(crate) fn of_events(op: OpCode, record: &[u8], watches: &WatchTable) -> u32 
     u32::try_from(weight).map_or(MOST_EVENTS, |weight| weight.min(MOST_EVENTS))
 }
 
+/// Counts a session's ephemeral znodes by the work of deleting them: very long paths count as several znodes.
+pub fn ephemerals_of(session: SessionId, tree: &Tree) -> usize {
+    let by_len = tree.ephemeral_paths_len(session) / LONG_PATH;
+    tree.ephemerals_count_of(session).max(by_len)
+}
+
 /// Returns the [`weight`] of deleting a session's ephemeral znodes, with their events for persistent and recursive
 /// watches. Very many znodes weigh no more than a write that is not long, because they take turns.
 pub(crate) fn of_end(session: SessionId, tree: &Tree, watches: &WatchTable) -> usize {
-    let znodes = LONG.min(tree.ephemerals_count_of(session) * UNNAMED);
+    let znodes = LONG.min(ephemerals_of(session, tree) * UNNAMED);
     let events = of_last_events(session, tree, watches);
     (BYTE + PART) * znodes + events.min(MOST_EVENTS as usize)
 }
@@ -133,7 +143,7 @@ fn by_time(bytes: usize, parts: usize) -> usize {
 #[inline]
 pub fn of_record(op: OpCode, record: &[u8]) -> usize {
     match op {
-        OpCode::Multi | OpCode::DialectMulti | OpCode::SetAcl => record.len(),
+        OpCode::Multi | OpCode::DialectMulti | OpCode::SetAcl | OpCode::Reconfig => record.len(),
         // Only the transaction lists the paths, and only with `closeSessionTxn.enabled`.
         OpCode::CloseSession => record.len() * BARE_PATH,
         OpCode::Create
@@ -189,7 +199,7 @@ pub(crate) fn of_long_end(ephemerals: usize) -> usize {
 /// Returns the effort for the znodes that a request would delete without naming them.
 pub(crate) fn of_unnamed(request: &Request<'_>, tree: &Tree) -> usize {
     let znodes = match request.op {
-        OpCode::CloseSession => tree.ephemerals_count_of(request.session),
+        OpCode::CloseSession => ephemerals_of(request.session, tree),
         OpCode::DialectMulti => removed_below(&request.record, tree),
         _ => 0,
     };
@@ -198,15 +208,30 @@ pub(crate) fn of_unnamed(request: &Request<'_>, tree: &Tree) -> usize {
 
 /// Counts the znodes that a multi in the dialect of ClickHouse Keeper would delete without naming them.
 pub fn removed_below(record: &[u8], tree: &Tree) -> usize {
-    let below = |part: &Part<'_>| match part {
-        Part::RemoveRecursive(request) => {
-            let all = tree.at_most(&request.path, |top| top.descendant_count());
-            all.min(request.limit())
-        }
+    subtrees(record, tree).sum()
+}
+
+/// Returns the [`weight`] of the searches for subtrees in a write of the dialect. A refused deletion takes as long.
+pub(crate) fn of_subtrees(op: OpCode, record: &[u8], tree: &Tree) -> usize {
+    let of_multi = |record: &[u8]| subtrees(record, tree).map(|below| below + SEARCH).sum();
+    let znodes: usize = match op {
+        OpCode::Multi if record.len() < LONG => of_multi(record),
+        OpCode::RemoveRecursive => of_multi(&alone(op, record)),
         _ => 0,
     };
+    (BYTE + PART) * LONG.min(znodes * UNNAMED)
+}
+
+/// Returns the number of znodes below each subtree that a multi of the dialect would delete.
+fn subtrees(record: &[u8], tree: &Tree) -> impl Iterator<Item = usize> {
     let parts = decode_parts(&mut Reader::new(record)).unwrap_or_default();
-    parts.iter().map(below).sum()
+    parts.into_iter().filter_map(|part| match part {
+        Part::RemoveRecursive(request) => {
+            let all = tree.at_most(&request.path, |top| top.descendant_count());
+            Some(all.min(request.limit()))
+        }
+        _ => None,
+    })
 }
 
 /// Returns the rest of a create's record, which begins with the access control list.

@@ -38,6 +38,8 @@ const SHARERS: usize = if cfg!(debug_assertions) { 3 } else { 16 };
 const COPY: usize = if cfg!(debug_assertions) { 48 } else { 256 };
 /// Removing a watch that has fired once takes as long as finding so many watchers.
 const SPENT: usize = 32;
+/// Comparing so many bytes of paths takes as long as finding a watcher.
+const COMPARED: usize = 64;
 
 /// Events to send, in order.
 #[derive(Default)]
@@ -105,7 +107,7 @@ impl Events {
             });
             let spent = before - table.count();
             self.spent += spent;
-            count + spent * SPENT
+            count + spent * SPENT + table.most_compared(change.path) / COMPARED
         })
     }
 

@@ -401,7 +401,7 @@ impl Node {
             _ => None,
         });
         let sessions = decided.chain(self.forwarding.ending());
-        let each = sessions.map(|session| tree.ephemerals_count_of(session));
+        let each = sessions.map(|session| effort::ephemerals_of(session, tree));
         each.map(effort::of_long_end).sum()
     }
 

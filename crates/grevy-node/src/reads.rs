@@ -177,9 +177,13 @@ pub fn expected_len<W>(
         OpCode::GetAcl => {
             let path = PathOnly::decode(&mut reader);
             let znode = path.ok().and_then(|request| view.tree.get(&request.path));
-            znode.map_or(0, |znode| znode.acl().len() * LIST_ENTRY) + own
+            let list = znode.map(|znode| znode.access());
+            list.map_or(0, |list| expected_of_list(list.len(), list.names_len())) + own
         }
-        OpCode::GetEphemerals => view.tree.ephemerals_count_of(session) * LIST_ENTRY,
+        OpCode::GetEphemerals => {
+            let count = view.tree.ephemerals_count_of(session);
+            expected_of_list(count, view.tree.ephemeral_paths_len(session))
+        }
         OpCode::MultiRead => {
             let reads = core::iter::from_fn(|| decode_read(&mut reader).ok()?);
             let each = reads.map(|(op, read)| expected_of_one(op, &read, own, view));
@@ -207,8 +211,17 @@ fn expected_of_one<W>(op: OpCode, read: &Read<'_>, own: usize, view: View<'_, W>
     let Read { path, .. } = read;
     match op {
         OpCode::GetData => STAT + view.tree.at_most(path, |it| it.data_len()).max(own),
-        _ => STAT + view.tree.at_most(path, |it| it.child_count()) * LIST_ENTRY + own,
+        _ => STAT + view.tree.at_most(path, expected_of_children) + own,
     }
+}
+
+fn expected_of_children(znode: Znode<'_>) -> usize {
+    expected_of_list(znode.child_count(), znode.child_names_len())
+}
+
+/// Estimates the length of a list whose entries have `text` bytes in all. Short entries take longer than their bytes.
+fn expected_of_list(entries: usize, text: usize) -> usize {
+    (entries * LIST_ENTRY).max(entries * size_of::<i32>() + text)
 }
 
 /// Error code of a read that is answered without a record.

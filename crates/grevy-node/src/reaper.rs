@@ -11,6 +11,8 @@ use grevy_tree::{EphemeralType, Tree, Znode};
 
 /// Most znodes that one step of a search finds.
 const AT_ONCE: usize = if cfg!(debug_assertions) { 2 } else { 256 };
+/// Bytes of paths that end a step.
+const PATHS_LEN: usize = 64 << 10;
 /// Most znodes that a step looks at.
 const LOOKS: usize = AT_ONCE * 16;
 /// Time between two steps, in which the node serves others.
@@ -65,7 +67,7 @@ impl Reaper {
         let most = AT_ONCE.min(self.per_search - search.found);
         let containers = tree.containers(search.containers);
         let mut znodes = containers.chain(tree.ttl_znodes(search.ttl_znodes));
-        let mut paths = Vec::new();
+        let (mut paths, mut len) = (Vec::new(), 0);
         for znode in znodes.by_ref().take(LOOKS) {
             let is_due = match znode.kind() {
                 EphemeralType::Ttl(ttl) => {
@@ -78,9 +80,11 @@ impl Reaper {
                 }
             };
             if is_due {
-                paths.push(String::into_boxed_str(znode.path()));
+                let path = String::into_boxed_str(znode.path());
+                len += path.len();
+                paths.push(path);
             }
-            if paths.len() == most {
+            if paths.len() == most || len >= PATHS_LEN {
                 break;
             }
         }

@@ -14,6 +14,7 @@ mod world;
 use cluster::{Cluster, create_record};
 use grevy_node::{ClientId, NodeConfig};
 use grevy_proto::acl::perms;
+use grevy_proto::membership::EnsembleMembers;
 use grevy_proto::multi::{MultiOp, encode_multi};
 use grevy_proto::request::{
     Check, Create, Delete, PathOnly, Read, SetData, SetWatches, SetWatches2, WatchOf,
@@ -168,18 +169,64 @@ fn with_long_list(count: usize) -> (World, ClientId) {
     (world, client)
 }
 
+/// Checks `/a` so many times in one multi.
+fn check_often(world: &mut World, (client, times): (ClientId, usize)) {
+    let check = |_| {
+        MultiOp::Check(Check {
+            path: "/a".into(),
+            version: -1,
+        })
+    };
+    let multi = Multi((0..times).map(check).collect());
+    finish(world, client, OpCode::Multi, &multi);
+}
+
 #[test]
 fn multi_of_checks_of_a_znode_with_a_long_access_list() {
-    check(with_long_list, |world, client| {
-        let check = |_| {
-            MultiOp::Check(Check {
-                path: "/a".into(),
-                version: -1,
-            })
+    let prepare = |size| {
+        let (world, client) = with_long_list(size);
+        (world, (client, size))
+    };
+    check(prepare, check_often);
+}
+
+#[test]
+fn multi_of_checks_of_a_znode_with_one_long_entry_in_its_access_list() {
+    let prepare = |size| {
+        let mut world = World::with(config());
+        let (client, _) = world.connect();
+        let id = Id::new("ip", "0".repeat(size) + "127.0.0.1");
+        let perms = perms::ALL;
+        let create = Create {
+            path: "/a".into(),
+            data: None,
+            acl: vec![Acl { perms, id }],
+            flags: 0,
         };
-        let parts = (0..world.tree.get("/a").expect("it exists").acl().len()).map(check);
-        finish(world, client, OpCode::Multi, &Multi(parts.collect()));
-    });
+        finish(&mut world, client, OpCode::Create, &create);
+        (world, (client, size))
+    };
+    check(prepare, check_often);
+}
+
+#[test]
+fn reconfiguration_with_many_joining_servers() {
+    let members = EnsembleMembers::parse("server.1=a:1:2;3").unwrap();
+    let joiner = |id| format!("server.{id}=host{id}:1:2;host{id}:3,");
+    check(
+        |size| ((), (2..size).map(joiner).collect::<String>()),
+        |(), joining| assert!(members.reconfigure(Some(&joining), None, None, 1).is_ok()),
+    );
+}
+
+#[test]
+fn reconfiguration_with_many_groups() {
+    let members = EnsembleMembers::parse("server.1=a:1:2;3").unwrap();
+    let group = |id| format!("group.{id}={id},");
+    check(
+        |size| ((), (0..size).map(group).collect::<String>()),
+        |(), groups| assert!(members.reconfigure(None, None, Some(&groups), 1).is_err()),
+    );
 }
 
 /// Others may not read the parent, so its list is needed for each event, and kept with each change.

@@ -42,6 +42,8 @@ pub(crate) struct Node {
 /// access control list was ever changed.
 struct Extra {
     children: Children,
+    /// Bytes of the children's names.
+    names_len: usize,
     below: Content,
     pzxid: Zxid,
     owner: i64,
@@ -80,6 +82,11 @@ impl Node {
             Some(extra) => extra.children.ids(),
             None => &[],
         }
+    }
+
+    /// Bytes of the names of the znode's children.
+    pub(crate) fn names_len(&self) -> usize {
+        self.extra.as_ref().map_or(0, |extra| extra.names_len)
     }
 
     /// The znode's metadata.
@@ -137,6 +144,7 @@ impl Node {
         self.extra.get_or_insert_with(|| {
             Box::new(Extra {
                 children: Children::default(),
+                names_len: 0,
                 below: Content::default(),
                 pzxid: self.czxid,
                 owner: 0,
@@ -338,7 +346,9 @@ impl Arena {
         self.longest = self.longest.max(node.data_len());
         let id = self.next_id();
         if parent != NO_PARENT {
-            node.place = self.node_mut(parent).extra().children.push(id);
+            let family = self.node_mut(parent).extra();
+            family.names_len += text.name_len as usize;
+            node.place = family.children.push(id);
         }
         self.live += 1;
         if id == self.vacant {
@@ -364,10 +374,12 @@ impl Arena {
     pub(crate) fn remove(&mut self, id: u32) {
         let node = self.node(id);
         let (parent, place, blob, len) = (node.parent, node.place, node.blob, node.blob_len());
-        let bytes = node.data_len() as u64;
+        let (name_len, bytes) = (node.name_len as usize, node.data_len() as u64);
         self.count_above(parent, 1u32.wrapping_neg(), bytes.wrapping_neg());
         self.blobs.remove(blob, len);
-        if let Some(moved) = self.node_mut(parent).extra().children.remove(place) {
+        let family = self.node_mut(parent).extra();
+        family.names_len -= name_len;
+        if let Some(moved) = family.children.remove(place) {
             self.node_mut(moved).place = place;
         }
         let next = self.vacant;

@@ -230,8 +230,8 @@ fn subject<'a>(path: &'a str, name: &str) -> Option<&'a str> {
 }
 
 /// Longest part of a limits or usage znode's data that is read, in bytes. It is read with each
-/// change below the quota. Quotas need less than 100 bytes.
-const LONGEST: usize = 4096;
+/// change below the quota. All four numbers need 125 bytes at most.
+const LONGEST: usize = 256;
 
 /// The numbers in a limits or usage znode's data, by name: `count=5,bytes=10`. Further numbers
 /// follow as in `count=5,bytes=10=;byteHardLimit=20;countHardLimit=10`: the stray `=` hides them
@@ -252,7 +252,7 @@ impl StatsTrack {
     pub const BYTES_HARD: &str = "byteHardLimit";
 
     /// Parses a znode's data. Clients may write anything there: entries that are not a name with a
-    /// number are skipped, and so is everything after the first 4096 bytes.
+    /// number are skipped, and so is everything after the first 256 bytes.
     pub fn parse(data: Option<&[u8]>) -> Self {
         let data = data.unwrap_or_default();
         let text = String::from_utf8_lossy(&data[..data.len().min(LONGEST)]);

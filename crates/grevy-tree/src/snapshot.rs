@@ -88,6 +88,11 @@ impl Tree {
         self.snapshot.is_some()
     }
 
+    /// Bytes of the znodes that were written ahead for the next slice of a snapshot, because they have changed.
+    pub fn snapshot_ahead_len(&self) -> usize {
+        self.snapshot.as_ref().map_or(0, |it| it.buffer.len())
+    }
+
     /// Abandons the snapshot in progress.
     pub fn abandon_snapshot(&mut self) {
         self.snapshot = None;

@@ -50,7 +50,7 @@ pub struct Tree {
     pub(crate) index: Index,
     pub(crate) acls: AclTable,
     pub(crate) sessions: Sessions,
-    ephemerals: BTreeMap<SessionId, BTreeSet<u32>>,
+    ephemerals: BTreeMap<SessionId, Ephemerals>,
     containers: BTreeSet<u32>,
     ttl_znodes: BTreeSet<u32>,
     pub(crate) quotas: Quotas,
@@ -63,6 +63,14 @@ pub struct Tree {
     pub(crate) config_before: Option<(Zxid, Box<[u8]>)>,
     pub(crate) snapshot: Option<Box<Progress>>,
     pub(crate) hindsight: Hindsight,
+}
+
+/// The ephemeral znodes of one session.
+#[derive(Default)]
+struct Ephemerals {
+    ids: BTreeSet<u32>,
+    /// The [`size`] of their paths.
+    paths_len: usize,
 }
 
 impl Tree {
@@ -144,7 +152,7 @@ impl Tree {
 
     /// The number of ephemeral znodes.
     pub fn ephemerals_count(&self) -> usize {
-        self.ephemerals.values().map(BTreeSet::len).sum()
+        self.ephemerals.values().map(|own| own.ids.len()).sum()
     }
 
     /// The total length of all paths (in UTF-16 units) and data. The root counts twice: as empty
@@ -167,7 +175,12 @@ impl Tree {
 
     /// Counts the ephemeral znodes of a session.
     pub fn ephemerals_count_of(&self, session: SessionId) -> usize {
-        self.ephemerals.get(&session).map_or(0, BTreeSet::len)
+        self.ephemerals.get(&session).map_or(0, |own| own.ids.len())
+    }
+
+    /// The total length of the paths of a session's ephemeral znodes, in UTF-16 units.
+    pub fn ephemeral_paths_len(&self, session: SessionId) -> usize {
+        self.ephemerals.get(&session).map_or(0, |own| own.paths_len)
     }
 
     /// The most bytes of data that a znode has had since the tree was made; no znode has more.
@@ -219,8 +232,8 @@ impl Tree {
         session: SessionId,
         from: u32,
     ) -> impl Iterator<Item = Znode<'_>> {
-        let ids = self.ephemerals.get(&session);
-        let ids = ids.into_iter().flat_map(move |ids| ids.range(from..));
+        let own = self.ephemerals.get(&session);
+        let ids = own.into_iter().flat_map(move |own| own.ids.range(from..));
         ids.map(|&id| Znode::new(self, id))
     }
 
@@ -230,9 +243,9 @@ impl Tree {
         (first, from): (SessionId, u32),
     ) -> impl Iterator<Item = (SessionId, Znode<'_>)> {
         let sessions = self.ephemerals.range(first..);
-        sessions.flat_map(move |(&session, ids)| {
+        sessions.flat_map(move |(&session, own)| {
             let from = if session == first { from } else { 0 };
-            let ids = ids.range(from..);
+            let ids = own.ids.range(from..);
             ids.map(move |&id| (session, Znode::new(self, id)))
         })
     }
@@ -403,7 +416,9 @@ impl Tree {
         match self.ephemeral_type(stat.ephemeral_owner) {
             EphemeralType::Persistent => false,
             EphemeralType::Ephemeral(session) => {
-                self.ephemerals.entry(session).or_default().insert(id)
+                let own = self.ephemerals.entry(session).or_default();
+                own.paths_len += size as usize - self.arena.node(id).data_len();
+                own.ids.insert(id)
             }
             EphemeralType::Container => self.containers.insert(id),
             EphemeralType::Ttl(_) => self.ttl_znodes.insert(id),
@@ -437,9 +452,10 @@ impl Tree {
         match self.ephemeral_type(owner) {
             EphemeralType::Persistent => {}
             EphemeralType::Ephemeral(session) => {
-                if let Some(ids) = self.ephemerals.get_mut(&session) {
-                    ids.remove(&id);
-                    if ids.is_empty() {
+                if let Some(own) = self.ephemerals.get_mut(&session) {
+                    own.ids.remove(&id);
+                    own.paths_len = own.paths_len.saturating_sub(size(path, None) as usize);
+                    if own.ids.is_empty() {
                         self.ephemerals.remove(&session);
                     }
                 }

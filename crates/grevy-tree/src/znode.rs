@@ -140,6 +140,11 @@ impl<'a> Znode<'a> {
         self.tree.arena.node(self.id).children().len()
     }
 
+    /// Bytes of the children's names.
+    pub fn child_names_len(&self) -> usize {
+        self.tree.arena.node(self.id).names_len()
+    }
+
     /// The number of descendants.
     pub fn descendant_count(&self) -> usize {
         self.tree.arena.node(self.id).below().znodes as usize

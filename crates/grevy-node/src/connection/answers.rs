@@ -3,6 +3,7 @@
 use super::notebook::Answered;
 use super::unanswered::Submitted;
 use super::{CloseReason, Connection, View};
+use crate::auth;
 use crate::dialect::SpokenDialect;
 use crate::reads;
 use crate::request::named_path;
@@ -41,6 +42,9 @@ impl Connection {
     pub fn expected_len<W>(&self, op: OpCode, reader: Reader<'_>, view: View<'_, W>) -> usize {
         let own = self.unanswered.longest();
         match self.speaks {
+            _ if op == OpCode::WhoAmI => {
+                auth::len(&self.ids) + reads::expected_len(op, reader, self.session, own, view)
+            }
             SpokenDialect::Keeper if op == OpCode::MultiRead || reads::dialect::is_read(op) => {
                 reads::dialect::expected_len(op, reader, own, view)
             }

@@ -1,5 +1,6 @@
 //! The bytes that a connection has to send.
 
+use super::Frames;
 use crate::events::SharedFrames;
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -130,8 +131,28 @@ impl OutputBuffer {
         &mut self.tail
     }
 
+    /// Appends events. Copies them unless they are shared.
+    #[inline]
+    pub(super) fn add_events(&mut self, frames: Frames<'_>) {
+        match frames.shared {
+            Some(shared) => self.share(shared.clone()),
+            None => self.tail.extend_from_slice(frames.bytes),
+        }
+    }
+
+    /// Appends another buffer, whose shared pieces stay shared.
+    pub(super) fn append(&mut self, other: Self) {
+        for piece in other.earlier.into_iter().flat_map(|it| it.pieces) {
+            match piece {
+                Piece::Own(bytes) => self.tail.extend_from_slice(&bytes),
+                Piece::Shared(frames) => self.share(frames),
+            }
+        }
+        self.tail.extend_from_slice(&other.tail);
+    }
+
     /// Appends events without copying them.
-    pub(super) fn share(&mut self, frames: Arc<SharedFrames>) {
+    fn share(&mut self, frames: Arc<SharedFrames>) {
         let earlier = self.earlier.get_or_insert_default();
         if !self.tail.is_empty() {
             let mut own = core::mem::take(&mut self.tail);

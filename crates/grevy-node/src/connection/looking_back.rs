@@ -4,7 +4,7 @@
 //! gets everything in the order in which it happened.
 
 use super::notebook::Answered;
-use super::{Action, Connection, Frames, View};
+use super::{Action, Connection, Frames, OutputBuffer, View};
 use crate::config::NodeConfig;
 use crate::missed::{Ask, Found, PastEvent};
 use crate::reads;
@@ -37,7 +37,14 @@ pub(super) struct LookingBack {
     /// Events of watches that fire once, and would have fired meanwhile.
     fired: Vec<(EventType, Box<str>)>,
     /// Frames of events that have come since.
-    held: Vec<u8>,
+    held: OutputBuffer,
+}
+
+impl LookingBack {
+    /// Bytes of memory that the connection alone takes up for the events that it keeps back.
+    pub(super) fn memory(&self) -> usize {
+        self.held.memory()
+    }
 }
 
 /// Decodes a setWatches2 that asks what its persistent watches have missed. Also returns whether the
@@ -80,7 +87,7 @@ impl Connection {
             len,
             is_asked,
             fired,
-            held: Vec::new(),
+            held: OutputBuffer::default(),
         }));
         if since >= until {
             let nothing = (since == until).then(Vec::new);
@@ -169,7 +176,7 @@ impl Connection {
             answer: self.output.len() - before,
         };
         self.note(answered, 0);
-        self.output.tail().extend_from_slice(&back.held);
+        self.output.append(back.held);
         self.events = self.events.min(before) + events_len;
     }
 
@@ -189,7 +196,7 @@ impl Connection {
             self.cut_off(waiting);
             return true;
         }
-        back.held.extend_from_slice(frames.bytes);
+        back.held.add_events(frames);
         self.stats.count_events(frames.count, frames.bytes.len());
         true
     }

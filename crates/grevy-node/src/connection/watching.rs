@@ -53,10 +53,7 @@ impl Connection {
             self.lag = Lag::Unknown;
         }
         self.events = after;
-        match frames.shared {
-            Some(shared) => self.output.share(shared.clone()),
-            None => self.output.tail().extend_from_slice(frames.bytes),
-        }
+        self.output.add_events(frames);
         self.stats.count_events(frames.count, frames.bytes.len());
     }
 

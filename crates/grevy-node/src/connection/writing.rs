@@ -2,9 +2,11 @@
 //! [slow watchers](crate::slow_watchers).
 
 use super::{Connection, View};
+use crate::dialect::SpokenDialect;
 use crate::effort;
 use crate::watches::Watches;
 use grevy_proto::OpCode;
+use grevy_tree::Tree;
 
 /// Number of single writes behind unanswered ones that do not lock the watches after a write has found few.
 const SKIPPED: u8 = 15;
@@ -38,7 +40,7 @@ impl Connection {
         if !op.is_change() {
             return self.unnamed_weight(op, record, view);
         }
-        let logins = effort::weight_of_logins(op, record, &self.ids);
+        let others = self.weight_besides_events(op, record, view.tree);
         let writing = &mut self.writing;
         if let Some(allowed) = &mut writing.allowed {
             *allowed = allowed.saturating_sub(1);
@@ -46,16 +48,16 @@ impl Connection {
         // Watches may have come since a write that is answered already.
         if writing.skips > 0 && op != OpCode::Multi && !self.unanswered.is_empty() {
             writing.skips -= 1;
-            return logins;
+            return others;
         }
         let weight = events_weight(op, record, view.watches);
         writing.skips = weight.map_or(SKIPPED, |_| 0);
         writing.last_weight = weight.unwrap_or(0);
-        writing.last_weight as usize + logins
+        writing.last_weight as usize + others
     }
 
     /// The [weight](effort::weight) of what a request causes at this server without naming it: events, entries
-    /// for logins, and the deletions at the end of a session.
+    /// for logins, and the deletions of subtrees and at the end of a session.
     pub fn unnamed_weight<W: Watches>(
         &self,
         op: OpCode,
@@ -69,10 +71,19 @@ impl Connection {
             }
             _ if op.is_change() => {
                 let events = events_weight(op, record, view.watches).unwrap_or(0);
-                events as usize + effort::weight_of_logins(op, record, &self.ids)
+                events as usize + self.weight_besides_events(op, record, view.tree)
             }
             _ => 0,
         }
+    }
+
+    #[inline]
+    fn weight_besides_events(&self, op: OpCode, record: &[u8], tree: &Tree) -> usize {
+        let subtrees = match self.speaks {
+            SpokenDialect::Keeper => effort::of_subtrees(op, record, tree),
+            _ => 0,
+        };
+        subtrees + effort::weight_of_logins(op, record, &self.ids)
     }
 
     /// The [weight](effort::weight) of the events that the client's last write causes at this server. Its next write

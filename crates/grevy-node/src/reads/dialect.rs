@@ -4,7 +4,8 @@
 //! and the tree is not locked for long.
 
 use super::{
-    Caller, Failure, LIST_ENTRY, STAT, add_watch, check, expected_of_one, readable, record,
+    Caller, Failure, LIST_ENTRY, STAT, add_watch, check, expected_of_children, expected_of_one,
+    readable, record,
 };
 use crate::connection::View;
 use crate::dialect::{SpokenDialect, Told};
@@ -264,6 +265,8 @@ pub(super) fn multi_read<W: Watches>(
                 return Err(ErrorCode::MarshallingError.into());
             }
             Err(Failure(code)) => {
+                // An answer that has turned out too long was work all the same.
+                caller.looked_at += (caller.output.len() - at) / LIST_ENTRY;
                 caller.output.truncate(at);
                 let header = MultiHeader {
                     op: shown.wire(),
@@ -318,23 +321,23 @@ fn expected_of_part<W>(
     own: usize,
     view: View<'_, W>,
 ) -> Result<usize, DecodeError> {
-    let children = |path: &str| view.tree.get(path).map_or(0, |znode| znode.child_count());
+    let names = |path: &str| view.tree.get(path).map_or(0, expected_of_children);
     Ok(match op {
         OpCode::GetData | OpCode::GetChildren | OpCode::GetChildren2 => {
             expected_of_one(op, &Read::decode(reader)?, own, view)
         }
         OpCode::Exists => Read::decode(reader).map(|_| STAT)?,
-        OpCode::FilteredList => {
-            STAT + children(&FilteredList::decode(reader)?.path) * LIST_ENTRY + own
-        }
+        OpCode::FilteredList => STAT + names(&FilteredList::decode(reader)?.path) + own,
         OpCode::ListWithStatAndData => {
             let request = ListWithStatAndData::decode(reader)?;
             let data = match request.data {
                 true => view.tree.longest_data(),
                 false => 0,
             };
-            let each = LIST_ENTRY + STAT + data;
-            let most = children(&request.list.path).saturating_mul(each);
+            let most = view.tree.get(&request.list.path).map_or(0, |znode| {
+                let others = znode.child_count().saturating_mul(STAT + data);
+                others.saturating_add(expected_of_children(znode))
+            });
             STAT + own + most.min(view.config.output_limit)
         }
         OpCode::ListRecursive => {

@@ -116,10 +116,10 @@ fn the_end_of_a_large_session_is_long_if_its_transaction_lists_no_paths() {
     let mut config = NodeConfig::default();
     config.prepare.close_session_paths = false;
     let mut world = World::with(config);
-    for (ephemerals, is_long) in [(10, false), (2000, true)] {
+    for (ephemerals, len, is_long) in [(10, 1, false), (2000, 1, true), (10, 60_000, true)] {
         let (client, _) = world.connect();
         for number in 0..ephemerals {
-            world.create(client, &format!("/{number}"), 1);
+            world.create(client, &format!("/{number:x>len$}"), 1);
             world.sync();
         }
         world.send(client, OpCode::CloseSession, &());

@@ -3,8 +3,8 @@
 use crate::world::World;
 use grevy_node::{ClientId, CloseReason, NodeConfig};
 use grevy_proto::multi::{MultiOp, encode_multi};
-use grevy_proto::request::{Read, WatchOf};
-use grevy_proto::{Encode, ErrorCode, OpCode};
+use grevy_proto::request::{Auth, Read, SetAcl, WatchOf};
+use grevy_proto::{Acl, Encode, ErrorCode, Id, OpCode};
 
 /// Bytes of data of the znodes in these tests.
 const SIZE: usize = 10_000;
@@ -152,6 +152,33 @@ fn no_more_reads_are_taken_behind_a_write_than_there_is_room_for() {
         world.read(client, OpCode::GetData, "/small", false);
     }
     assert!(!world.is_receptive(client));
+}
+
+#[test]
+fn answers_with_long_names_are_expected_to_be_long() {
+    let name = "x".repeat(SIZE);
+    let ops = [
+        OpCode::GetChildren,
+        OpCode::GetEphemerals,
+        OpCode::GetAcl,
+        OpCode::WhoAmI,
+    ];
+    for op in ops {
+        let (mut world, client) = reader();
+        let login = format!("{name}:secret");
+        let (kind, scheme, auth) = (0, "digest".into(), Some(login.as_bytes()));
+        world.send(client, OpCode::Auth, &Auth { kind, scheme, auth });
+        world.create(client, &format!("/{name}"), 1);
+        let id = Id::new("auth", "");
+        let acl = vec![Acl::OPEN, Acl { perms: 1, id }];
+        let (path, version) = ("/".into(), -1);
+        world.send(client, OpCode::SetAcl, &SetAcl { path, acl, version });
+        world.sync();
+        world.take_output(client);
+        world.set(client, "/small", b"");
+        world.read(client, op, "/", false);
+        assert!(world.bytes_expected(client) > SIZE, "{op:?}");
+    }
 }
 
 /// Otherwise, clients that do not read could keep the writes of others waiting.

@@ -84,6 +84,40 @@ fn missed_events_come_before_everything_that_is_new() {
 }
 
 #[test]
+fn events_that_are_kept_back_count_as_expected_output() {
+    let mut world = World::new();
+    let ((writer, _), (client, _)) = (world.connect(), world.connect());
+    back(&mut world, client, Zxid(0), true);
+    world.create(writer, &format!("/{}", "x".repeat(10_000)), 0);
+    world.sync();
+    assert!(world.bytes_expected(client) > 10_000);
+    world.look_back();
+    assert_eq!(world.bytes_expected(client), 0);
+}
+
+#[test]
+fn events_that_are_kept_back_for_many_clients_are_stored_once() {
+    let mut world = World::new();
+    let (writer, _) = world.connect();
+    let clients = [(); 20].map(|()| world.connect().0);
+    for client in clients {
+        back(&mut world, client, Zxid(0), true);
+    }
+    let paths = ["a", "b"].map(|name| format!("/{}", name.repeat(10_000)));
+    for path in &paths {
+        world.create(writer, path, 0);
+        world.sync();
+    }
+    world.look_back();
+    for client in clients {
+        assert!(world.shared_output(client) > 20_000);
+        let received = world.received(client);
+        assert!(received[1].contains("Ok"), "the answer comes first");
+        assert!(received[2].contains(&paths[0]) && received[3].contains(&paths[1]));
+    }
+}
+
+#[test]
 fn a_client_that_asks_cannot_watch_very_long_paths_either() {
     let mut world = World::new();
     let (client, _) = world.connect();

@@ -47,6 +47,31 @@ fn abandoned_containers_are_deleted_in_several_calls() {
 }
 
 #[test]
+fn containers_with_very_long_paths_are_deleted_one_at_a_time() {
+    let mut world = World::new();
+    let (client, _) = world.connect();
+    for name in ["a", "b"] {
+        let path = format!("/{}", name.repeat(100_000));
+        let (acl, child) = (vec![Acl::OPEN], format!("{path}/child"));
+        let container = Create {
+            path: path.into(),
+            data: None,
+            acl,
+            flags: 4,
+        };
+        world.send(client, OpCode::CreateContainer, &container);
+        world.create(client, &child, 0);
+        world.delete(client, &child);
+        world.sync();
+    }
+    world.expire(Duration::from_secs(60));
+    world.sync();
+    assert_eq!(containers(&world), 1);
+    world.advance(Duration::from_secs(1));
+    assert_eq!(containers(&world), 0);
+}
+
+#[test]
 fn no_more_containers_are_deleted_in_a_minute_than_allowed() {
     let config = NodeConfig {
         reap_per_minute: 15,

@@ -392,6 +392,14 @@ impl World {
     }
 
     /// Bytes of the client's requests that the node has.
+    pub fn weight_under_way(&self, client: ClientId) -> usize {
+        self.clients.with(client, |c| c.weight_under_way()).unwrap()
+    }
+
+    pub fn bytes_expected(&self, client: ClientId) -> usize {
+        self.clients.with(client, |c| c.bytes_expected()).unwrap()
+    }
+
     pub fn bytes_under_way(&self, client: ClientId) -> usize {
         let bytes = self.clients.with(client, |c| c.bytes_under_way());
         bytes.expect("a connection")

@@ -12,8 +12,11 @@ use hashbrown::{HashMap, HashTable};
 
 /// Memory that one entry takes up with its place in the index, without its names, in bytes.
 const ENTRY: usize = 128;
-/// Lists with fewer entries are read from the start.
+/// Building and freeing a list takes long from this many entries on.
 pub(crate) const LONG: usize = 32;
+/// Lists of fewer bytes are read from the start: about eight entries with short names. Each check parses addresses anew, and
+/// compares each entry with each of up to 256 logins.
+const INDEXED: usize = 8 * ENTRY + 256;
 
 static OPEN_ENTRIES: [Acl; 1] = [Acl::OPEN];
 static NOBODY_ENTRIES: [Acl; 1] = [Acl {
@@ -55,13 +58,13 @@ impl AccessList {
     /// Makes a list that can be checked. `seed`: random, so that strangers cannot choose identities
     /// that collide.
     pub fn new(entries: Vec<Acl>, seed: u64) -> Self {
-        let is_long = entries.len() >= LONG;
         let size = |acl: &Acl| ENTRY + acl.id.scheme.len() + acl.id.id.len();
+        let size = entries.iter().map(size).sum();
         let public = entries.iter().filter(|acl| acl.id == Id::ANYONE);
         Self {
             public: public.fold(0, |all, acl| all | acl.perms),
-            size: entries.iter().map(size).sum(),
-            index: is_long.then(|| Index::new(&entries, seed)),
+            size,
+            index: (size >= INDEXED).then(|| Index::new(&entries, seed)),
             entries: entries.into(),
         }
     }
@@ -79,6 +82,11 @@ impl AccessList {
     /// The memory that the list takes up, about, in bytes.
     pub(crate) fn size(&self) -> usize {
         self.size
+    }
+
+    /// Bytes of the schemes and names of all entries, about.
+    pub fn names_len(&self) -> usize {
+        self.size.saturating_sub(self.len() * ENTRY)
     }
 
     /// The index, if the list is long.

@@ -20,6 +20,8 @@ use grevy_proto::{ErrorCode, OpCode, Reader, SessionId, Stat};
 
 /// Bytes that a deletion takes up in a transaction, beside its path.
 const DELETION: usize = 12;
+/// Sorting the proposed changes takes as long as this many looks at all of them.
+const SORTING: usize = 16;
 
 impl Preparer<'_> {
     /// Prepares all parts, or none. Each becomes one transaction, and a removal of several znodes
@@ -40,7 +42,7 @@ impl Preparer<'_> {
         self.pending.begin_undo();
         let removals = parts.iter();
         let removals = removals.filter(|part| matches!(part, Part::RemoveRecursive(_)));
-        if removals.count() > 1 {
+        if removals.count() >= SORTING {
             // Each would look at all records otherwise.
             self.pending.sort();
         }

@@ -147,6 +147,17 @@ impl Pending {
         }
     }
 
+    /// Takes the tables if they have grown very large and all changes are applied. Dropping the result takes long.
+    pub fn take_oversized(&mut self) -> Option<impl Sized + use<>> {
+        let is_due = self.order.is_empty() && self.records.is_oversized();
+        is_due.then(|| {
+            (
+                core::mem::take(&mut self.records),
+                core::mem::take(&mut self.order),
+            )
+        })
+    }
+
     fn settle(&mut self, written: Written) {
         let place = written.place;
         let record = &self.records[place];

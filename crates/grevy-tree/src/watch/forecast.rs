@@ -62,6 +62,16 @@ impl WatchTable {
         self.watchers.len() >= CROWD
     }
 
+    /// The most bytes that a change of a long path compares, because each of its ancestors may be watched recursively.
+    /// Returns 0 for other paths.
+    pub fn most_compared(&self, path: &str) -> usize {
+        if path.len() <= LONG_PATH || self.lasting == 0 {
+            return 0;
+        }
+        let ancestors = path.bytes().filter(|byte| *byte == b'/').count();
+        ancestors.min(self.lasting) * path.len()
+    }
+
     fn persistent_at(&self, id: PathId) -> usize {
         self.persistent.get(&id).copied().unwrap_or(0)
     }
@@ -75,6 +85,9 @@ impl WatchTable {
             0 => self.persistent.remove(&id),
             count => self.persistent.insert(id, count),
         };
+        if self.persistent.len() < self.persistent.capacity() / 8 {
+            self.persistent.shrink_to(self.persistent.len() * 2);
+        }
     }
 }
 
@@ -82,6 +95,28 @@ impl WatchTable {
 mod tests {
     use super::*;
     use crate::watch::{WatchMode, WatcherId};
+
+    #[test]
+    fn comparisons_are_estimated_by_the_depth_of_a_long_path() {
+        let mut table = WatchTable::new(1);
+        let deep = "/a".repeat(LONG_PATH);
+        assert_eq!(table.most_compared(&deep), 0);
+        for end in (2..deep.len()).step_by(2) {
+            table.add(WatcherId(0), &deep[..end], WatchMode::PersistentRecursive);
+        }
+        assert_eq!(table.most_compared(&deep), (LONG_PATH - 1) * deep.len());
+        assert_eq!(table.most_compared("/a/a"), 0);
+    }
+
+    #[test]
+    fn counts_of_persistent_watches_give_their_memory_back() {
+        let mut table = WatchTable::new(1);
+        for path in (0..10_000).map(|number| alloc::format!("/{number}")) {
+            table.add(WatcherId(0), &path, WatchMode::Persistent);
+        }
+        table.remove_watcher(WatcherId(0));
+        assert!(table.persistent.capacity() < 20);
+    }
 
     #[test]
     fn only_crowds_of_watches_that_a_change_removes_are_estimated() {

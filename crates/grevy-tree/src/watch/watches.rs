@@ -84,6 +84,9 @@ impl Watches {
             Self::Many(watches, empty) => {
                 watches.retain(|watch| watch.modes != 0);
                 *empty = 0;
+                if watches.len() < watches.capacity() / 4 {
+                    watches.shrink_to(watches.len() * 2);
+                }
             }
         }
     }
@@ -92,6 +95,14 @@ impl Watches {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_last_watcher_keeps_no_room_for_those_who_have_left() {
+        let mut watches = Watches::default();
+        (0..1000).for_each(|id| watches.set(WatcherId(id), 1));
+        (1..1000).for_each(|id| watches.set(WatcherId(id), 0));
+        assert!(matches!(watches, Watches::Many(rest, _) if rest.capacity() < 10));
+    }
 
     #[test]
     fn leaving_watchers_are_removed_in_few_rounds_and_none_is_left() {

@@ -352,6 +352,24 @@ fn one_request_cannot_make_the_server_look_at_znodes_without_end() {
 }
 
 #[test]
+fn parts_that_are_refused_as_too_long_count_for_their_multi_read() {
+    let (mut world, client) = world();
+    create(&mut world, &["/a", "/a/large"]);
+    world.set(client, "/a/large", &vec![0; 500_000]);
+    let too_long = ListWithStatAndData {
+        list: list("/a", Kind::All),
+        stat: false,
+        data: true,
+    };
+    let part = |reads: Parts, _| reads.and(OpCode::ListWithStatAndData, &too_long);
+    let codes = [1, 2].map(|parts| {
+        let reads = (0..parts).fold(Parts::default(), part);
+        outcome(&mut world, client, OpCode::MultiRead, &reads)
+    });
+    assert_eq!(codes, [ErrorCode::Ok, ErrorCode::BadArguments]);
+}
+
+#[test]
 fn reads_of_the_dialect_wait_for_earlier_writes() {
     let (mut world, client) = world();
     world.create(client, "/a", 0);

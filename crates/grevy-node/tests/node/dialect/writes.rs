@@ -170,6 +170,24 @@ fn a_subtree_is_deleted_as_earlier_requests_will_leave_it() {
 }
 
 #[test]
+fn a_deletion_weighs_as_much_as_the_subtree_that_it_may_search() {
+    let (mut world, client) = world();
+    let paths: Vec<_> = (0..1000).map(|number| format!("/a/{number}")).collect();
+    create(&mut world, &["/a"]);
+    create(
+        &mut world,
+        &paths.iter().map(String::as_str).collect::<Vec<_>>(),
+    );
+    let refused = all_of("/a", 999);
+    world.send(client, OpCode::RemoveRecursive, &refused);
+    let alone = world.weight_under_way(client);
+    let multi = Parts::default().and(OpCode::RemoveRecursive, &refused);
+    world.send(client, OpCode::Multi, &multi);
+    let in_multi = world.weight_under_way(client) - alone;
+    assert!(alone.min(in_multi) > 2 << 20, "{alone}, {in_multi}");
+}
+
+#[test]
 fn a_subtree_must_fit_into_a_transaction() {
     let mut config = NodeConfig {
         dialect: Some(Dialect::new(true, 8 << 20)),

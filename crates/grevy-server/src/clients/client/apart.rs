@@ -42,7 +42,7 @@ pub(super) fn takes_long<W>(
         OpCode::Auth | OpCode::AddWatch | OpCode::RemoveWatches => frame.len() >= LONG,
         OpCode::GetEphemerals | OpCode::CloseSession => {
             let session = conn.session().unwrap_or(SessionId::NONE);
-            view.tree.ephemerals_count_of(session) >= MANY_ZNODES
+            effort::ephemerals_of(session, view.tree) >= MANY_ZNODES
         }
         OpCode::GetChildren | OpCode::GetChildren2 => answer() >= LONG_ANSWER,
         OpCode::MultiRead => frame.len() >= LONG || answer() >= LONG_ANSWER,

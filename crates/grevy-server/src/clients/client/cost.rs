@@ -34,7 +34,9 @@ pub(super) fn searches(op: OpCode) -> bool {
 pub(super) fn searched<W>(op: OpCode, frame: &[u8], conn: &Connection, view: View<'_, W>) -> usize {
     let lists = matches!(op, OpCode::GetChildren | OpCode::GetChildren2);
     match (op, conn.session()) {
-        (OpCode::CloseSession, Some(session)) => view.tree.ephemerals_count_of(session) * DELETION,
+        (OpCode::CloseSession, Some(session)) => {
+            effort::ephemerals_of(session, view.tree) * DELETION
+        }
         (OpCode::SetWatches | OpCode::SetWatches2, _) => frame.len() * LISTED,
         _ if lists || searches(op) => answer_len(op, frame, conn, view),
         _ if op.is_change() => effort::of_logins(op, record(frame), conn.ids()) * LISTED,

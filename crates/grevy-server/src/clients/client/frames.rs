@@ -276,6 +276,10 @@ impl<'b> Frames<'_, 'b> {
         {
             return Some(Next::Ready);
         }
+        // The writes before this read may add any number of znodes, and the thread that applies them would search these.
+        if op == OpCode::GetEphemerals && self.wire.conn.wait_for_answers() {
+            return Some(Next::Later);
+        }
         if self.is_apart() || !apart::takes_long(op, frame, &self.wire.conn, self.view) {
             return None;
         }
@@ -472,13 +476,13 @@ fn whole_frames(mut bytes: &[u8], limit: usize) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// The first frame, if that is a long write of which a part is missing.
+/// The first frame, if that is a long request for the node of which a part is missing.
 pub(super) fn long_write(bytes: &[u8]) -> Option<Upload> {
     let (prefix, frame) = bytes.split_first_chunk()?;
     let len = PREFIX + usize::try_from(i32::from_be_bytes(*prefix)).ok()?;
     let received = bytes.len();
     let is_long = len >= uploads::LONG && received < len;
-    let is_write = OpCode::from_wire(operation(frame)).is_some_and(OpCode::is_change);
+    let is_write = OpCode::from_wire(operation(frame)).is_some_and(is_submitted);
     (is_long && is_write).then_some(Upload { len, received })
 }
 

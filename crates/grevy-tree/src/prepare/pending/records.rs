@@ -57,6 +57,11 @@ impl Records {
         self.index.len()
     }
 
+    /// Whether the table has grown far beyond the records that are kept, as for the end of a large session.
+    pub(super) fn is_oversized(&self) -> bool {
+        self.records.len() > 4 * KEPT
+    }
+
     pub(super) fn iter(&self) -> impl Iterator<Item = &Record> {
         #[cfg(test)]
         self.examine(self.records.len());
