@@ -314,11 +314,18 @@ impl Forwarding {
 
     /// Whether the session's createSession is among the requests.
     pub fn opens(&self, session: SessionId) -> bool {
-        let is_opening = |waiting: &Waiting| {
-            waiting.request.op == OpCode::CreateSession && matches!(waiting.kind, Kind::Write)
-        };
-        let queue = self.sessions.get(&session);
-        queue.is_some_and(|queue| queue.iter().any(is_opening))
+        self.openings(session).next().is_some()
+    }
+
+    /// Whether the connection's createSession is among the requests, and no leader has it.
+    pub fn holds_opening(&self, session: SessionId, client: ClientId) -> bool {
+        let mut openings = self.openings(session);
+        openings.any(|waiting| waiting.client == client && waiting.is_held())
+    }
+
+    fn openings(&self, session: SessionId) -> impl Iterator<Item = &Waiting> {
+        let queue = self.sessions.get(&session).into_iter().flatten();
+        queue.filter(|it| it.request.op == OpCode::CreateSession && matches!(it.kind, Kind::Write))
     }
 
     /// Forgets the requests of a connection that has ended.

@@ -5,6 +5,7 @@ use crate::clients::Clients;
 use crate::forwarding::SyncOf;
 use crate::node::Node;
 use crate::pace::REPORT;
+use crate::relaying::MOVED;
 use crate::request::{Asker, Request, named_path};
 use crate::session_clock::Owner;
 use crate::slow_watchers::Lease;
@@ -137,6 +138,8 @@ impl Node {
                     self.revalidate(now, clients, link, session, timeout);
                 } else if self.relays_for(link) {
                     self.relay_revalidation(clients, link, session, timeout);
+                } else if from_leader && timeout == MOVED {
+                    self.cut_off_present(clients, session);
                 } else if from_leader {
                     self.hold_own_writer(now, clients, session, Lease::from_flag(timeout != 0));
                 }

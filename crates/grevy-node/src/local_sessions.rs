@@ -172,6 +172,8 @@ impl Node {
             return self.local.waiting.push(ask);
         }
         if !self.peer.leads() {
+            // The wait for the leader must not use up the rest of the timeout.
+            self.local.clock.heard(ask.session, now.time);
             return self.resume_later(ask, true);
         }
         let attached = self
@@ -314,12 +316,23 @@ impl Node {
                 self.local.upgrading.insert(session, since);
                 continue;
             }
-            let timeout = self.clock.timeout(session);
-            let client = self.clock.remove(session);
-            self.local.clock.open(session, timeout, now.time);
-            if let Some(client) = client {
-                self.local.clock.attach(session, client, timeout, now.time);
-            }
+            self.make_local(session, now.time);
+        }
+    }
+
+    /// Makes a session local again whose createSession will never be sent. Its client was last heard at `heard`.
+    pub(crate) fn cancel_upgrade(&mut self, session: SessionId, heard: Time) {
+        if self.local.upgrading.remove(&session).is_some() {
+            self.make_local(session, heard);
+        }
+    }
+
+    fn make_local(&mut self, session: SessionId, heard: Time) {
+        let timeout = self.clock.timeout(session);
+        let client = self.clock.remove(session);
+        self.local.clock.open(session, timeout, heard);
+        if let Some(client) = client {
+            self.local.clock.attach(session, client, timeout, heard);
         }
     }
 

@@ -12,17 +12,20 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use grevy_proto::quorum::{Forwarded, Packet};
-use grevy_proto::{Decode as _, OpCode, SessionId};
+use grevy_proto::{Decode as _, OpCode, ServerId, SessionId};
 use grevy_zab::LinkId;
+
+/// The timeout in a REVALIDATE with which a follower tells its observer that a session has moved away.
+pub(crate) const MOVED: i32 = -1;
 
 /// Session checks at the leader, and where sessions came in last.
 #[derive(Debug, Default)]
 pub(crate) struct Revalidations {
     /// Checks that the leader has not answered, oldest first.
     asked: VecDeque<SessionCheck>,
-    /// Where each session came in last: at the observer behind this connection, or (`None`) at this
-    /// server itself. To the leader all of these are one learner.
-    homes: BTreeMap<SessionId, Option<LinkId>>,
+    /// Where each session came in last: at an observer, or (`None`) at this server itself. To the leader all of
+    /// these are one learner. An observer keeps its sessions when it connects again.
+    homes: BTreeMap<SessionId, Option<ServerId>>,
     /// Reports of the observers.
     reports: BTreeMap<LinkId, Reported>,
 }
@@ -62,6 +65,15 @@ impl Revalidations {
     /// Whether the session came in at this server last, or nowhere yet.
     pub fn is_here(&self, session: SessionId) -> bool {
         !matches!(self.homes.get(&session), Some(Some(_)))
+    }
+
+    /// Takes the oldest check of the session. Forgets a session that is not `valid`, because no transaction may follow that ends it.
+    fn take_check(&mut self, session: SessionId, valid: bool) -> Option<SessionCheck> {
+        let at = self.asked.iter().position(|it| it.session == session)?;
+        if !valid {
+            self.forget(session);
+        }
+        self.asked.remove(at)
     }
 
     /// Notes a session that comes in at an observer, as if a report had named it.
@@ -110,8 +122,8 @@ impl Node {
         // The session has moved back here, or to another observer. This request was sent before,
         // and the leader cannot tell these servers apart (P20).
         let home = self.revalidations.homes.get(&request.session);
-        if home.is_some_and(|home| *home != Some(link)) {
-            return;
+        if home.is_some_and(|home| *home != self.peer.observer(link)) {
+            return self.tell_of_move(link, request.session);
         }
         if request.op == OpCode::CreateSession.wire()
             && let Ok(timeout) = i32::from_bytes(&request.record)
@@ -120,6 +132,16 @@ impl Node {
                 .expect_reports(now.time, link, request.session, timeout);
         }
         self.peer.send(leader, Packet::Request(request));
+    }
+
+    /// Tells an observer to close the session's connection. That would wait for ever for its dropped request, and might
+    /// keep the session alive. A Java server would take the packet for an answer.
+    fn tell_of_move(&mut self, link: LinkId, session: SessionId) {
+        if self.peer.serves_grevy_observer(link) {
+            let timeout = MOVED;
+            self.peer
+                .send(link, Packet::Revalidate { session, timeout });
+        }
     }
 
     pub(crate) fn relay_revalidation(
@@ -133,10 +155,9 @@ impl Node {
             return;
         };
         // Cuts off a connection of this server, as the leader would at another server.
-        if let Some(client) = self.serving(session) {
-            self.cut_off(clients, client, session);
-        }
-        self.revalidations.homes.insert(session, Some(link));
+        self.cut_off_present(clients, session);
+        let home = self.peer.observer(link);
+        self.revalidations.homes.insert(session, home);
         self.revalidations.asked.push_back(SessionCheck {
             session,
             timeout,
@@ -154,12 +175,8 @@ impl Node {
         session: SessionId,
         valid: bool,
     ) {
-        let is_meant = |asked: &SessionCheck| asked.session == session;
-        let Some(at) = self.revalidations.asked.iter().position(is_meant) else {
+        let Some(asked) = self.revalidations.take_check(session, valid) else {
             return self.pace.answered(now.time, session);
-        };
-        let Some(asked) = self.revalidations.asked.remove(at) else {
-            return;
         };
         let Some(observer) = asked.observer else {
             return self.revalidated(now, clients, session, valid);
@@ -209,8 +226,9 @@ impl Node {
             if now.time - reported.at <= self.config.tick {
                 continue;
             }
+            let observer = self.peer.observer(*link);
             let is_there =
-                |session: &SessionId| homes.get(session).is_none_or(|home| *home == Some(*link));
+                |session: &SessionId| homes.get(session).is_none_or(|home| *home == observer);
             for (session, (timeout, at)) in &reported.heard {
                 if now.time - *at < millis(*timeout) && is_there(session) {
                     all.push((*session, *timeout));
@@ -218,5 +236,20 @@ impl Node {
             }
         }
         all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nothing_is_kept_of_a_session_that_the_leader_refuses() {
+        let (mut checks, open, ended) = (Revalidations::default(), SessionId(1), SessionId(2));
+        for session in [open, ended] {
+            checks.push_own(session, 1000);
+            assert!(checks.take_check(session, session == open).is_some());
+        }
+        assert!(checks.homes.keys().eq([&open]));
     }
 }

@@ -39,6 +39,8 @@ struct Session {
     deadline: Time,
     /// The learner that reported it last, if no connection of this server has served it since.
     reporter: Option<LinkId>,
+    /// Whether another learner has reported it since.
+    is_reported_elsewhere: bool,
     /// Whether its end has been proposed.
     closing: bool,
     /// Whether its newest request that took effect came in through another server than the
@@ -78,6 +80,7 @@ impl SessionClock {
                 owner: None,
                 deadline,
                 reporter: None,
+                is_reported_elsewhere: false,
                 closing: false,
                 asked_elsewhere: false,
             },
@@ -145,12 +148,14 @@ impl SessionClock {
         if let Some(entry) = self.sessions.get_mut(&session).filter(|e| !e.closing) {
             entry.timeout_ms = millis(timeout);
             entry.reporter = Some(link);
+            entry.is_reported_elsewhere = false;
             self.heard(session, now);
         }
     }
 
     /// Notes that the learner behind `link` reports the session, which had this timeout there. The session
-    /// may have moved away and got another timeout. Then the report only puts its end off.
+    /// may have moved away and got another timeout. Then the report only puts its end off. A second such report in
+    /// a row shows that the client is at this learner after all.
     pub(crate) fn reported(
         &mut self,
         session: SessionId,
@@ -159,12 +164,14 @@ impl SessionClock {
         now: Time,
         reports: &BTreeMap<LinkId, Time>,
     ) {
-        let Some(entry) = self.sessions.get(&session) else {
+        let Some(entry) = self.sessions.get_mut(&session) else {
             return;
         };
         let is_served_here = matches!(entry.owner, Some(Owner::Client(_)));
         let is_elsewhere = |home: LinkId| home != link && reports.contains_key(&home);
-        match is_served_here || entry.reporter.is_some_and(is_elsewhere) {
+        let may_be_late = entry.reporter.is_some_and(is_elsewhere)
+            && !core::mem::replace(&mut entry.is_reported_elsewhere, true);
+        match is_served_here || may_be_late {
             true => self.put_off(session, self.deadline(now, timeout)),
             false => self.touch(session, timeout, link, now),
         }
@@ -574,6 +581,18 @@ mod tests {
         clock.reported(S, old, LINK, ms(2900), &reports);
         assert_eq!(clock.timeout(S), new);
         assert_eq!(clock.next_deadline(), Some(ms(3200)), "it is put off");
+    }
+
+    #[test]
+    fn a_session_waits_for_the_learner_that_goes_on_reporting_it() {
+        let mut clock = clock();
+        let (timeout, home) = (Duration::from_millis(250), LinkId(6));
+        let reports = BTreeMap::from([(LINK, ms(1400)), (home, ms(1000))]);
+        for link in [LINK, home, home] {
+            clock.reported(S, timeout, link, ms(1000), &reports);
+        }
+        clock.await_report(S, ms(1400), &reports);
+        assert!(!clock.is_due(S, ms(1400)));
     }
 
     #[test]

@@ -88,9 +88,7 @@ impl Node {
 
     fn resume(&mut self, now: Now, clients: &impl Clients, ask: Connect) {
         // The session's present connection ends first, as in ZooKeeper.
-        if let Some(previous) = self.serving(ask.session) {
-            self.cut_off(clients, previous, ask.session);
-        }
+        self.cut_off_present(clients, ask.session);
         if !ask.password_matches {
             clients.with(ask.client, |c| c.session_refused(ask.session));
             return;
@@ -112,9 +110,16 @@ impl Node {
         self.resume_later(ask, false);
     }
 
+    /// Cuts off the connection that serves the session here, if there is one.
+    pub(crate) fn cut_off_present(&mut self, clients: &impl Clients, session: SessionId) {
+        if let Some(client) = self.serving(session) {
+            self.cut_off(clients, client, session);
+        }
+    }
+
     /// Cuts off a connection whose session has moved. Nothing more is accepted from it: neither new
     /// frames nor requests that another thread is about to submit.
-    pub(crate) fn cut_off(&mut self, clients: &impl Clients, client: ClientId, session: SessionId) {
+    fn cut_off(&mut self, clients: &impl Clients, client: ClientId, session: SessionId) {
         let heard = clients.with(client, |c| {
             c.close(CloseReason::SessionMoved(session));
             c.heard()
@@ -234,9 +239,7 @@ impl Node {
             clients.with(ask.client, |c| c.close(CloseReason::SessionMoved(session)));
             return;
         }
-        if let Some(previous) = self.serving(session) {
-            self.cut_off(clients, previous, session);
-        }
+        self.cut_off_present(clients, session);
         let clock = match self.local.clock.knows(session) {
             true => &mut self.local.clock,
             false => &mut self.clock,
@@ -316,6 +319,9 @@ impl Node {
         let Some(session) = session else {
             return;
         };
+        if self.forwarding.holds_opening(session, client) {
+            self.cancel_upgrade(session, heard);
+        }
         self.forwarding.forget(session, client);
         if self.clock.client(session) == Some(client)
             && heard > self.reported
@@ -460,8 +466,10 @@ impl Node {
         if now.time < self.next_expiry {
             return;
         }
+        // A learner that has lost its leader holds its clients for a while. These need time to come back afterwards.
+        let held = self.patience() + self.config.tick;
         self.reports
-            .retain(|link, _| self.peer.serves_learner(*link));
+            .retain(|link, last| self.peer.serves_learner(*link) || now.time - *last < held);
         let unheard = self
             .clock
             .unheard(now.time, AT_ONCE, clients, &self.reports);
@@ -473,7 +481,7 @@ impl Node {
             if ended >= AT_ONCE || told >= MANY_EVENTS {
                 break;
             }
-            ended += 1 + tree.ephemerals_count_of(session);
+            ended += 1 + effort::ephemerals_of(session, tree);
             told += if is_late { 0 } else { events(session) };
             self.outputs.push_back(Output::Expired(session));
             let close = Request::own(session, OpCode::CloseSession, Vec::new());

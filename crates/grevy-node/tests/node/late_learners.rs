@@ -2,8 +2,8 @@
 
 use crate::cluster::{Cluster, TICK};
 use crate::turns::{OBSERVER, open, started};
-use grevy_proto::SessionId;
 use grevy_proto::quorum::Packet;
+use grevy_proto::{OpCode, SessionId};
 use std::time::Duration;
 
 /// The session's timeout is ten seconds.
@@ -93,5 +93,30 @@ fn a_session_that_was_resumed_with_a_longer_timeout_keeps_it_under_a_new_leader(
             cluster.session(at, client).is_some()
         });
         assert_eq!(is_open, [true, false], "server {at}");
+    }
+}
+
+/// The follower keeps the connection for two ticks. Its client gives up after two thirds of its timeout.
+#[test]
+fn a_session_outlasts_the_time_for_which_a_lost_follower_holds_its_client() {
+    for offset in (0..500).step_by(50).map(Duration::from_millis) {
+        let (mut cluster, [leader, follower, _]) = started(|_| {});
+        cluster.run_for(offset);
+        let clients =
+            [(); 2].map(|()| cluster.ask_with_timeout(follower, SessionId::NONE, false, 1000));
+        cluster.finish_all();
+        let [live, dead] = clients.map(|client| cluster.session(follower, client).unwrap());
+        for _ in 0..4 {
+            cluster.run_for(Duration::from_millis(320));
+            for client in clients {
+                cluster.request(follower, client, OpCode::Ping, &[]);
+            }
+        }
+        cluster.isolate(follower, true);
+        cluster.run_for(Duration::from_millis(900));
+        let client = cluster.resume(leader, live);
+        assert_eq!(cluster.session(leader, client), Some(live), "{offset:?}");
+        cluster.run_for(Duration::from_millis(950));
+        assert!(!cluster.knows_session(leader, dead), "{offset:?}");
     }
 }

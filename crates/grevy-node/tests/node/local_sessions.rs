@@ -345,3 +345,45 @@ fn a_session_that_became_global_and_expired_stays_ended_after_a_snapshot() {
     let refused = Some(CloseReason::SessionRefused(session));
     assert_eq!(cluster.closing(observer, again), refused);
 }
+
+#[test]
+fn a_local_session_that_is_resumed_in_time_survives_the_wait_for_its_leader() {
+    let mut cluster = started(1, false);
+    let at = (cluster.leader().unwrap() + 1) % 3;
+    let (client, session) = connect(&mut cluster, at);
+    cluster.disconnect(at, client);
+    cluster.run_for(Duration::from_secs(9));
+    cluster.behind.insert(at);
+    let client = cluster.resume(at, session);
+    cluster.run_for(Duration::from_millis(1800));
+    cluster.behind.clear();
+    cluster.finish_all();
+    assert_eq!(cluster.session(at, client), Some(session));
+}
+
+#[test]
+fn a_session_stays_local_if_its_connection_ends_before_the_upgrade_is_sent() {
+    let mut cluster = Cluster::new(3, 0, 1);
+    cluster.configure(|config| {
+        config.local_sessions = true;
+        config.upgrade_local_sessions = true;
+        config.eager_acl_check = true;
+    });
+    cluster.start_all();
+    cluster.all_serve(SECONDS);
+    let at = (cluster.leader().unwrap() + 1) % 3;
+    let (client, session) = connect(&mut cluster, at);
+    cluster.behind.insert(at);
+    cluster.create(at, client, "/a");
+    // Nobody may create this znode, so all further requests are held back.
+    cluster.create(at, client, "/zookeeper/config/a");
+    create_ephemeral(&mut cluster, at, client, "/b");
+    cluster.disconnect(at, client);
+    cluster.behind.clear();
+    let client = cluster.resume(at, session);
+    cluster.finish_all();
+    assert_eq!(cluster.session(at, client), Some(session));
+    let xid = create_ephemeral(&mut cluster, at, client, "/b");
+    cluster.finish_all();
+    assert_eq!(cluster.replies(at, client), [(xid, ErrorCode::Ok)]);
+}

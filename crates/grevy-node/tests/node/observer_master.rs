@@ -1,7 +1,7 @@
 //! Observers that are served by followers.
 
 use crate::cluster::{Cluster, TICK};
-use grevy_node::{ClientId, Part};
+use grevy_node::{ClientId, CloseReason, Part};
 use grevy_proto::{ErrorCode, OpCode, SessionId, Xid};
 use std::time::Duration;
 
@@ -103,8 +103,29 @@ fn a_session_has_one_home_among_a_follower_and_its_observers() {
             await_replies(&mut cluster, new, client, &[xid]);
             cluster.run_for(Duration::from_secs(1));
             assert!(!cluster.exists(new, &format!("/late-{old}")), "seed {seed}");
+            let moved = CloseReason::SessionMoved(session);
+            assert_eq!(cluster.closing(old, left_behind), Some(moved));
         }
     }
+}
+
+#[test]
+fn a_resumed_session_goes_on_writing_after_its_observer_has_returned_to_the_same_follower() {
+    let mut cluster = started(2, 1, 1);
+    let (_, session) = open(&mut cluster, 2);
+    let client = cluster.resume(2, session);
+    cluster.finish_all();
+    let master = cluster.master(2);
+    // The observer tries the leader in between.
+    for _ in 0..2 {
+        cluster.isolate(2, true);
+        cluster.finish_all();
+        cluster.isolate(2, false);
+        cluster.run_within("its return", 2 * TICK, |c| c.serves(2));
+    }
+    assert_eq!(cluster.master(2), master);
+    let xid = cluster.create(2, client, "/a");
+    await_replies(&mut cluster, 2, client, &[xid]);
 }
 
 #[test]

@@ -17,6 +17,17 @@ impl Peer {
         self.relay.as_ref().is_some_and(|relay| relay.serves(link))
     }
 
+    /// Returns the observer behind a connection to this follower, if it has introduced itself.
+    pub fn observer(&self, link: LinkId) -> Option<ServerId> {
+        self.relay.as_ref()?.learner(link)
+    }
+
+    /// Whether this follower serves the observer that is connected, and the observer is not ZooKeeper's own server.
+    pub fn serves_grevy_observer(&self, link: LinkId) -> bool {
+        let mut observers = self.relay.iter().flat_map(Leader::grevy_learners);
+        observers.any(|observer| observer == link)
+    }
+
     /// Handles a new connection to this server's port for observers.
     pub fn observer_accepted(&mut self, now: Time, link: LinkId) {
         let may_follow = !matches!(self.role, Role::Leading(_) | Role::Retired)

@@ -11,10 +11,16 @@ use std::sync::atomic::Ordering;
 const CLOGGED: usize = 16 << 10;
 
 impl Client {
-    /// The time at which the client's last frame was handled. A long one may be handled right now.
+    /// The time at which the client's last frame was received or handled. A long one may be handled right now.
     pub(in crate::clients) fn last_frame(&self) -> Time {
         let wire = self.wire_soon();
-        wire.map_or_else(|| self.shared.clock.time(), |wire| wire.conn.heard())
+        wire.map_or_else(|| self.shared.clock.time(), |wire| self.last_bytes(&wire))
+    }
+
+    /// A frame has the time at which it was received, but may then wait for the tree.
+    fn last_bytes(&self, wire: &Wire) -> Time {
+        let received = Time(self.received.load(Ordering::Relaxed));
+        wire.conn.heard().max(received)
     }
 
     /// When the client was last heard. Does not wait for requests to be handled: if bytes have
@@ -25,8 +31,7 @@ impl Client {
             return self.shared.clock.time();
         };
         let (before, unreceived_before) = wire.unreceived;
-        let received = Time(self.received.load(Ordering::Relaxed));
-        let mut heard = wire.conn.heard().max(received).max(before);
+        let mut heard = self.last_bytes(&wire).max(before);
         if unreceived > 0 && (heard > before || unreceived > unreceived_before) {
             heard = self.shared.clock.time();
         }
