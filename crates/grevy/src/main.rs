@@ -12,6 +12,7 @@ mod migrate;
 mod output;
 mod pages;
 mod purge;
+mod repeats;
 mod server;
 mod supervisor;
 

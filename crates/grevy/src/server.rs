@@ -3,6 +3,7 @@
 use crate::check;
 use crate::memory;
 use crate::output::{STDERR, STDOUT};
+use crate::repeats::{self, Repeats};
 use crate::supervisor::Supervisor;
 use clap::Args;
 use grevy_server::config::{self, Loaded, OnDisk};
@@ -21,6 +22,8 @@ use std::time::Instant;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::{error, info, warn};
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
 
 /// Port and data directory of a server without a configuration.
 const DEFAULT_PORT: &str = "2181";
@@ -118,6 +121,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
         Err(error) => return fail(code_of(&error), &error),
     };
     let storage = server.parts().storage.clone();
+    runtime.spawn(repeats::keep_summing_up());
     let durable = runtime.block_on(async {
         let mut terminate = signal(SignalKind::terminate())?;
         let mut interrupt = signal(SignalKind::interrupt())?;
@@ -139,6 +143,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
     });
     // Does not wait for threads that are blocked by a disk.
     runtime.shutdown_background();
+    repeats::sum_up_all();
     match durable {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::from(UNEXPECTED),
@@ -156,6 +161,7 @@ fn outlive_size_limit() {
 /// Restarts the server in the same process, so that a supervisor notices nothing. Returns only if
 /// the system refuses that.
 fn start_anew() -> ExitCode {
+    repeats::sum_up_all();
     info!("the disk accepts writes again; restarting the server");
     let mut arguments = std::env::args_os();
     let name = arguments.next().unwrap_or_else(|| "grevy".into());
@@ -224,9 +230,9 @@ fn start_logging() {
     match std::env::var("GREVY_LOG_FORMAT").as_deref() {
         Ok("json") => {
             STDERR.use_json();
-            builder.json().init();
+            builder.json().finish().with(Repeats).init();
         }
-        _ => builder.init(),
+        _ => builder.finish().with(Repeats).init(),
     }
 }
 

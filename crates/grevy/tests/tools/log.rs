@@ -1,8 +1,10 @@
 //! Tests that output which cannot be written, or is not read, neither stops nor delays a server.
 
+use crate::ensemble::free_ports;
 use crate::test_server::{TestServer, directory, finish, grevy};
 use std::fs::File;
 use std::io::{Read, Write, pipe};
+use std::net::TcpStream;
 use std::process::Stdio;
 
 /// Checks that the server serves clients and stops properly.
@@ -65,6 +67,34 @@ fn slow_log_reader_delays_no_server_and_learns_of_dropped_lines() {
     let first = log.lines().next().unwrap_or_default();
     assert!(first.contains(" log lines were dropped here"), "{log}");
     assert!(log.contains("stopping"), "{log}");
+}
+
+#[test]
+fn repeated_lines_are_summed_up_but_the_audit_log_stays_whole() {
+    let (mut reader, writer) = pipe().unwrap();
+    let [port, _] = free_ports();
+    let lines = format!(
+        "admin.enableServer=true\nadmin.serverAddress=127.0.0.1\nadmin.serverPort={port}\naudit.enable=true\n"
+    );
+    let directory = directory("log-repeats");
+    let server = TestServer::logging_to(directory, &lines, Stdio::null(), writer.into());
+    server.ok(&["create", "/a"]);
+    for _ in 0..30 {
+        server.ok(&["set", "/a", "x"]);
+        let mut admin = TcpStream::connect(("127.0.0.1", port)).unwrap();
+        let request =
+            "POST /commands/shed HTTP/1.0\r\nContent-Length: 16\r\n\r\n{\"percentage\":0}";
+        admin.write_all(request.as_bytes()).unwrap();
+        admin.read_to_end(&mut Vec::new()).unwrap();
+    }
+    server.stop();
+    let mut log = String::new();
+    reader.read_to_string(&mut log).unwrap();
+    let count = |text| log.matches(text).count();
+    assert_eq!(count("operation=setData"), 30, "{log}");
+    // A slow machine may begin a second period.
+    assert!(count("shed_connections") < 30, "{log}");
+    assert!(count("more lines like this one in the last") > 0, "{log}");
 }
 
 #[test]
