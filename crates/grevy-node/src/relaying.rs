@@ -9,7 +9,7 @@ use crate::clients::Clients;
 use crate::node::{Node, millis};
 use crate::time::{Now, Time};
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use grevy_proto::quorum::{Forwarded, Packet};
 use grevy_proto::{Decode as _, OpCode, ServerId, SessionId};
@@ -26,6 +26,8 @@ pub(crate) struct Revalidations {
     /// Where each session came in last: at an observer, or (`None`) at this server itself. To the leader all of
     /// these are one learner. An observer keeps its sessions when it connects again.
     homes: BTreeMap<SessionId, Option<ServerId>>,
+    /// Sessions of which a request was dropped. Their homes must stay, so that later requests are dropped as well (P1).
+    dropped: BTreeSet<SessionId>,
     /// Reports of the observers.
     reports: BTreeMap<LinkId, Reported>,
 }
@@ -51,12 +53,14 @@ impl Revalidations {
     pub fn clear(&mut self) {
         self.asked.clear();
         self.homes.clear();
+        self.dropped.clear();
         self.reports.clear();
     }
 
     /// Forgets a session that has ended.
     pub fn forget(&mut self, session: SessionId) {
         self.homes.remove(&session);
+        self.dropped.remove(&session);
         for reported in self.reports.values_mut() {
             reported.heard.remove(&session);
         }
@@ -70,7 +74,7 @@ impl Revalidations {
     /// Takes the oldest check of the session. Forgets a session that is not `valid`, because no transaction may follow that ends it.
     fn take_check(&mut self, session: SessionId, valid: bool) -> Option<SessionCheck> {
         let at = self.asked.iter().position(|it| it.session == session)?;
-        if !valid {
+        if !valid && !self.dropped.contains(&session) {
             self.forget(session);
         }
         self.asked.remove(at)
@@ -123,6 +127,7 @@ impl Node {
         // and the leader cannot tell these servers apart (P20).
         let home = self.revalidations.homes.get(&request.session);
         if home.is_some_and(|home| *home != self.peer.observer(link)) {
+            self.revalidations.dropped.insert(request.session);
             return self.tell_of_move(link, request.session);
         }
         if request.op == OpCode::CreateSession.wire()

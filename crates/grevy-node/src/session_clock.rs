@@ -39,8 +39,8 @@ struct Session {
     deadline: Time,
     /// The learner that reported it last, if no connection of this server has served it since.
     reporter: Option<LinkId>,
-    /// Whether another learner has reported it since.
-    is_reported_elsewhere: bool,
+    /// Another learner that has reported it since it moved. Reports do not tell which of the two has the client.
+    other_reporter: Option<LinkId>,
     /// Whether its end has been proposed.
     closing: bool,
     /// Whether its newest request that took effect came in through another server than the
@@ -80,7 +80,7 @@ impl SessionClock {
                 owner: None,
                 deadline,
                 reporter: None,
-                is_reported_elsewhere: false,
+                other_reporter: None,
                 closing: false,
                 asked_elsewhere: false,
             },
@@ -99,7 +99,7 @@ impl SessionClock {
     ) -> Option<Option<ClientId>> {
         let entry = self.sessions.get_mut(&session).filter(|e| !e.closing)?;
         entry.timeout_ms = millis(timeout);
-        entry.reporter = None;
+        (entry.reporter, entry.other_reporter) = (None, None);
         entry.asked_elsewhere = false;
         let previous = entry.owner.replace(Owner::Client(client));
         self.heard(session, now);
@@ -122,6 +122,7 @@ impl SessionClock {
         let previous = self.client(session);
         let entry = self.sessions.get_mut(&session).filter(|e| !e.closing)?;
         entry.owner = Some(Owner::Learner(learner));
+        entry.other_reporter = None;
         self.touch(session, timeout, link, now);
         Some(previous)
     }
@@ -148,14 +149,12 @@ impl SessionClock {
         if let Some(entry) = self.sessions.get_mut(&session).filter(|e| !e.closing) {
             entry.timeout_ms = millis(timeout);
             entry.reporter = Some(link);
-            entry.is_reported_elsewhere = false;
             self.heard(session, now);
         }
     }
 
     /// Notes that the learner behind `link` reports the session, which had this timeout there. The session
-    /// may have moved away and got another timeout. Then the report only puts its end off. A second such report in
-    /// a row shows that the client is at this learner after all.
+    /// may have moved away and got another timeout. Then the report only puts its end off.
     pub(crate) fn reported(
         &mut self,
         session: SessionId,
@@ -169,12 +168,11 @@ impl SessionClock {
         };
         let is_served_here = matches!(entry.owner, Some(Owner::Client(_)));
         let is_elsewhere = |home: LinkId| home != link && reports.contains_key(&home);
-        let may_be_late = entry.reporter.is_some_and(is_elsewhere)
-            && !core::mem::replace(&mut entry.is_reported_elsewhere, true);
-        match is_served_here || may_be_late {
-            true => self.put_off(session, self.deadline(now, timeout)),
-            false => self.touch(session, timeout, link, now),
+        if !is_served_here && !entry.reporter.is_some_and(is_elsewhere) {
+            return self.touch(session, timeout, link, now);
         }
+        entry.other_reporter = Some(link).filter(|_| !is_served_here);
+        self.put_off(session, self.deadline(now, timeout));
     }
 
     /// Replaces all sessions, as this server begins to serve. Each has its full timeout from `now`,
@@ -381,10 +379,10 @@ impl SessionClock {
         let Some(entry) = self.sessions.get(&session).filter(|e| e.deadline <= now) else {
             return;
         };
-        let last = entry.reporter.and_then(|link| reports.get(&link));
-        let silence = last.map_or(Duration::ZERO, |last| now - *last);
         let timeout = Duration::from_millis(u64::from(entry.timeout_ms));
-        if silence > self.tick && silence < timeout * 2 {
+        let is_late = |last: &Time| now - *last > self.tick && now - *last < timeout * 2;
+        let links = [entry.reporter, entry.other_reporter].into_iter().flatten();
+        if links.filter_map(|link| reports.get(&link)).any(is_late) {
             self.put_off(session, now + self.tick / 2);
         }
     }
@@ -584,15 +582,17 @@ mod tests {
     }
 
     #[test]
-    fn a_session_waits_for_the_learner_that_goes_on_reporting_it() {
-        let mut clock = clock();
-        let (timeout, home) = (Duration::from_millis(250), LinkId(6));
-        let reports = BTreeMap::from([(LINK, ms(1400)), (home, ms(1000))]);
-        for link in [LINK, home, home] {
-            clock.reported(S, timeout, link, ms(1000), &reports);
+    fn a_session_that_two_learners_report_waits_for_either() {
+        let (timeout, late) = (Duration::from_millis(250), LinkId(6));
+        let reports = BTreeMap::from([(LINK, ms(1400)), (late, ms(1000))]);
+        for links in [[LINK, late, LINK], [late, LINK, LINK]] {
+            let mut clock = clock();
+            for link in links {
+                clock.reported(S, timeout, link, ms(1000), &reports);
+            }
+            clock.await_report(S, ms(1400), &reports);
+            assert!(!clock.is_due(S, ms(1400)));
         }
-        clock.await_report(S, ms(1400), &reports);
-        assert!(!clock.is_due(S, ms(1400)));
     }
 
     #[test]
