@@ -7,6 +7,8 @@ use core::time::Duration;
 
 /// Most logins that are remembered; they take about 15 MB.
 const MAX_MARKS: usize = 1 << 18;
+/// Most old logins that a new one makes the server forget. Forgetting all at once would keep other clients waiting.
+const AT_ONCE: usize = 64;
 
 /// A hash that tells one login from all others.
 pub type Mark = [u8; 16];
@@ -26,7 +28,9 @@ impl Replays {
     ///
     /// If the login was there before, or if there are too many to remember.
     pub fn remember(&mut self, mark: Mark, now: Time, period: Duration) -> Result<(), Refusal> {
-        while let Some((time, old)) = self.times.front()
+        let least = self.times.len().saturating_sub(AT_ONCE);
+        while self.times.len() > least
+            && let Some((time, old)) = self.times.front()
             && now > *time
             && now.distance(*time) > period
         {
@@ -76,5 +80,6 @@ mod tests {
         }
         assert_eq!(remember(MAX_MARKS, 9), Err(Refusal::TooMany));
         assert_eq!(remember(MAX_MARKS, 10), Ok(()));
+        assert_eq!(replays.marks.len(), MAX_MARKS + 1 - AT_ONCE);
     }
 }

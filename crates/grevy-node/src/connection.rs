@@ -297,8 +297,8 @@ impl Connection {
         self.unanswered.weight()
     }
 
-    /// Bytes of the reads that are accepted but wait, and expected bytes of their answers. Includes events that are
-    /// kept back until the client knows what it has missed.
+    /// Bytes of the reads that are accepted but wait, and expected bytes of their answers. Includes a question
+    /// for missed events, and the events that are kept back meanwhile.
     pub fn bytes_expected(&self) -> usize {
         let held = self.looking_back.as_ref().map_or(0, |back| back.memory());
         self.unanswered.expected() + held

@@ -214,8 +214,10 @@ pub fn removed_below(record: &[u8], tree: &Tree) -> usize {
 /// Returns the [`weight`] of the searches for subtrees in a write of the dialect. A refused deletion takes as long.
 pub(crate) fn of_subtrees(op: OpCode, record: &[u8], tree: &Tree) -> usize {
     let of_multi = |record: &[u8]| subtrees(record, tree).map(|below| below + SEARCH).sum();
+    // Text never has the last byte of this operation, so few multis need to be decoded.
+    let [.., mark] = OpCode::RemoveRecursive.wire().to_be_bytes();
     let znodes: usize = match op {
-        OpCode::Multi if record.len() < LONG => of_multi(record),
+        OpCode::Multi if record.len() < LONG && record.contains(&mark) => of_multi(record),
         OpCode::RemoveRecursive => of_multi(&alone(op, record)),
         _ => 0,
     };

@@ -23,6 +23,9 @@ use grevy_proto::request::SetWatches2;
 use grevy_proto::{Decode, Encode, ErrorCode, OpCode, Reader, Xid, Zxid};
 use grevy_tree::watch::WatchMode;
 
+/// Bytes of memory for each byte of a request while it waits, if its paths are short.
+const DECODED: usize = 4;
+
 /// The request that waits for the log.
 #[derive(Debug)]
 pub(super) struct LookingBack {
@@ -41,9 +44,9 @@ pub(super) struct LookingBack {
 }
 
 impl LookingBack {
-    /// Bytes of memory that the connection alone takes up for the events that it keeps back.
+    /// Bytes of memory that the connection alone takes up for its question, and for the events that it keeps back.
     pub(super) fn memory(&self) -> usize {
-        self.held.memory()
+        self.len * DECODED + self.held.memory()
     }
 }
 

@@ -31,12 +31,15 @@ impl Event {
     /// Returns about how many bytes of memory the event takes.
     pub fn memory(&self) -> usize {
         let content = match self {
-            Self::Change(Audited { change, .. }) => {
+            Self::Change(Audited { change, ids, .. }) => {
+                let len = |id: &Id| id.scheme.len() + id.id.len();
                 let acl = change.acl.as_ref().map_or(0, |acl| {
-                    let ids = acl.iter().map(|entry| entry.id.id.len());
+                    let ids = acl.iter().map(|entry| len(&entry.id));
                     size_of::<Acl>() * acl.len() + ids.sum::<usize>()
                 });
-                change.path.as_ref().map_or(0, String::len) + acl
+                // Most events share their identities, but each login makes a new list.
+                let ids = ids.as_deref().map_or(0, |ids| ids.iter().map(len).sum());
+                change.path.as_ref().map_or(0, String::len) + acl + ids
             }
             Self::Server { .. } => 0,
         };

@@ -300,6 +300,7 @@ impl<'a> ClientAccess<'a> {
         let was_idle = !wire.has_output() && was_open;
         let before = *wire.conn.stats();
         let output_before = wire.conn.buffer().len();
+        let expected_before = wire.conn.bytes_expected();
         wire.conn.lend_notebook(self.load.lend());
         let result = f(&mut wire.conn);
         let notebook = wire.conn.take_notebook();
@@ -317,7 +318,8 @@ impl<'a> ClientAccess<'a> {
             self.stats
                 .count_sent(Batch::Applied, self.uncounted.replace(sent));
         }
-        if !was_idle || !has_replies && output >= COUNTED_EVENTS {
+        let has_kept_events = wire.conn.bytes_expected() > expected_before;
+        if !was_idle || has_kept_events || !has_replies && output >= COUNTED_EVENTS {
             client.account(&mut wire);
             client.enforce_share(&mut wire);
         }

@@ -5,7 +5,6 @@ use super::long_requests::Work;
 use super::patience::{self, PATIENCE};
 use super::waiting::Message;
 use crate::clients::Requests;
-use crate::storage::log_queue::LogItem;
 use grevy_node::connection::Connect;
 use grevy_node::missed::Ask;
 use grevy_node::{ClientId, Now, Request, Time};
@@ -26,9 +25,7 @@ impl Requests for Driver {
     }
 
     fn look_back(&self, ask: Ask) {
-        // While the node is locked, an applied transaction may not be in the queue yet.
-        self.look_at_node(|_| self.log.push(LogItem::LookBack(ask)));
-        self.log.wake();
+        self.pass_on(Message::LookBack(ask));
     }
 
     fn client_closed(&self, client: ClientId, session: Option<SessionId>, heard: Time) {

@@ -5,7 +5,9 @@
 
 use super::Driver;
 use crate::clients::map::ClientAccess;
+use crate::storage::log_queue::LogItem;
 use grevy_node::connection::Connect;
+use grevy_node::missed::Ask;
 use grevy_node::{ClientId, Node, Now, Request, Time};
 use grevy_proto::{OpCode, SessionId};
 use parking_lot::{Condvar, Mutex};
@@ -25,6 +27,8 @@ pub enum Message<'f> {
     Open(Now, Connect),
     /// Requests of one client.
     Submit(Now, ClientId, Vec<Request<'f>>),
+    /// A client asks what it has missed.
+    LookBack(Ask),
     /// A connection has ended.
     Closed(ClientId, Option<SessionId>, Time),
 }
@@ -45,6 +49,11 @@ impl Message<'_> {
                 let _long = is_long.then(|| driver.tree.keep_long());
                 node.submit_all(now, &tree, client, requests);
             }
+            Self::LookBack(ask) => {
+                // While others have the node, an applied transaction may not be in the log's queue yet.
+                driver.log.push(LogItem::LookBack(ask));
+                driver.log.wake();
+            }
             Self::Closed(client, session, heard) => {
                 node.client_closed(client, session, heard);
                 driver.clients.forget(client);
@@ -59,6 +68,7 @@ impl Message<'_> {
                 let requests = requests.into_iter().map(Request::into_owned);
                 Message::Submit(now, client, requests.collect())
             }
+            Self::LookBack(ask) => Message::LookBack(ask),
             Self::Closed(client, session, heard) => Message::Closed(client, session, heard),
         }
     }
@@ -66,7 +76,7 @@ impl Message<'_> {
     fn requests(&self) -> usize {
         match self {
             Self::Submit(_, _, requests) => requests.len(),
-            Self::Open(..) | Self::Closed(..) => 1,
+            Self::Open(..) | Self::LookBack(_) | Self::Closed(..) => 1,
         }
     }
 
@@ -74,7 +84,7 @@ impl Message<'_> {
     fn sender(&self) -> Option<ClientId> {
         match self {
             Self::Submit(_, client, _) => Some(*client),
-            Self::Open(..) | Self::Closed(..) => None,
+            Self::Open(..) | Self::LookBack(_) | Self::Closed(..) => None,
         }
     }
 }

@@ -72,9 +72,12 @@ fn copy(parts: &Parts) -> BTreeMap<String, Vec<WatcherId>> {
 
 /// Looks at all watched paths. Others have their turn with the tree after some of them.
 fn look(parts: &Parts, mut see: impl FnMut(WatchedPaths<'_>)) {
-    for part in 0.. {
+    let mut place = 0;
+    loop {
         let _tree = parts.tree.read();
-        let seen = parts.watches.with(|table| table.report(part).map(&mut see));
+        let seen = parts
+            .watches
+            .with(|table| table.report_from(&mut place).map(&mut see));
         if seen.is_none() {
             return;
         }

@@ -31,6 +31,11 @@ impl TimesByServer {
     }
 }
 
+/// Most topmost znodes that get a counter. Further ones are left out.
+const MAX_COUNTERS: usize = 10_000;
+/// Characters of a name by which counters are told apart.
+const LONGEST_NAME: usize = 256;
+
 /// Counters by topmost znode. Takes a lock, so use it only for rare events.
 #[derive(Debug, Default)]
 pub struct CountsByZnode(Mutex<BTreeMap<String, u64>>);
@@ -38,7 +43,11 @@ pub struct CountsByZnode(Mutex<BTreeMap<String, u64>>);
 impl CountsByZnode {
     /// Adds to a znode's counter.
     pub fn add(&self, topmost: &str, count: u64) {
-        *self.0.lock().entry(topmost.to_owned()).or_default() += count;
+        let mut all = self.0.lock();
+        let key: String = topmost.chars().take(LONGEST_NAME).collect();
+        if all.len() < MAX_COUNTERS || all.contains_key(&key) {
+            *all.entry(key).or_default() += count;
+        }
     }
 
     /// Returns the counter of each znode.
@@ -104,6 +113,17 @@ mod tests {
         assert_eq!(counts.read(), expected);
         counts.reset();
         assert!(counts.read().is_empty());
+    }
+
+    #[test]
+    fn counters_take_bounded_memory_whatever_the_names_are() {
+        let counts = CountsByZnode::default();
+        for number in 0..=MAX_COUNTERS {
+            counts.add(&format!("{number:x<300}"), 1);
+        }
+        let read = counts.read();
+        assert_eq!(read.len(), MAX_COUNTERS);
+        assert!(read.iter().all(|(name, _)| name.len() <= LONGEST_NAME));
     }
 
     #[test]

@@ -19,6 +19,8 @@ use std::ops::Range;
 /// Children to look at under one lock, and for one answer.
 const SLICE: usize = 1000;
 const MOST_SEARCHED: usize = 1_000_000;
+/// Bytes of names after which others get the tree sooner.
+const SLICE_BYTES: usize = 256 << 10;
 /// Children in an answer: usually, and at most.
 const USUAL: usize = 100;
 const MOST: usize = 1000;
@@ -161,9 +163,14 @@ fn page(parts: &Parts, visitor: &Visitor, path: &str, wanted: &Wanted) -> Result
         let Some(slice) = search.next(end.min(total)) else {
             break total;
         };
-        end = slice.start;
-        for child in znode.children_at(slice) {
-            search.look_at(child.name());
+        end = slice.end;
+        let mut bytes = 0;
+        for name in znode.children_at(slice).rev().map(|child| child.name()) {
+            search.look_at(name);
+            (end, bytes) = (end - 1, bytes + name.len());
+            if bytes >= SLICE_BYTES {
+                break;
+            }
         }
     };
     let has_more = search.found.len() > wanted.most;
