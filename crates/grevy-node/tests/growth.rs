@@ -51,10 +51,17 @@ fn check<W, T>(prepare: impl Fn(usize) -> (W, T), ask: impl Fn(&mut W, T)) {
         };
         (0..3).map(one).min().unwrap_or_default()
     };
-    let small = least_of_three(SMALL).max(LEAST);
-    let large = least_of_three(SMALL * TIMES);
-    let bound = small * 2 * TIMES as u32;
-    assert!(large <= bound, "{small:?} became {large:?}");
+    let measure = || {
+        (
+            least_of_three(SMALL).max(LEAST),
+            least_of_three(SMALL * TIMES),
+        )
+    };
+    let is_linear = |(small, large): &(Duration, Duration)| *large <= *small * 2 * TIMES as u32;
+    // A machine may become twice as slow between two measurements. Quadratic work fails each time.
+    let first = measure();
+    let holds = is_linear(&first) || (0..2).any(|_| is_linear(&measure()));
+    assert!(holds, "{:?} became {:?}", first.0, first.1);
 }
 
 struct Multi<'a>(Vec<MultiOp<'a>>);
