@@ -435,3 +435,22 @@ def test_a_follower_that_stood_still_says_so_when_it_loses_its_leader(new_ensemb
     ended = wait_until(lambda: re.search("quorum connection with .* ended: .*\n", said[frozen]()), "the link ends")
     assert ended[0].endswith("; this server stood still meanwhile\n")
     ensemble.await_serving()
+
+
+def test_a_survivor_far_behind_a_small_tree_keeps_its_clients(new_ensemble):
+    """The follower lacks more than its socket holds, and more than the new leader has in memory."""
+    ensemble = new_ensemble("grevy", "grevy", "grevy", config=CONFIG | {"tickTime": "10000"}).start()
+    leader = ensemble.await_leader()
+    ensemble.await_serving()
+    late = next(sid for sid in ensemble.ids if sid != leader)
+    writer, held = (open_session(ensemble.port(sid)) for sid in (leader, late))
+    create(writer, "/node", 1)
+    ensemble.await_same()
+    ensemble.pause(late)
+    try:
+        for data in [bytes(50_000)] * 500 + [b"last"] * 600:
+            writer.ok(Op.SET_DATA, records.set_data("/node-0", data))
+        ensemble.kill(leader)
+    finally:
+        ensemble.resume(late)
+    held.ok(Op.SET_DATA, records.set_data("/node-0", b"held", version=1100))

@@ -2,8 +2,8 @@
 
 use grevy_sim::Bug;
 use grevy_sim::scenes::{
-    Deafness, Failing, Loss, Order, RestoredFrom, WithoutVote, all_restored, change_broken_off,
-    change_interrupted, counter_runs_out, deaf_servers, emptied_and_down,
+    Absence, Deafness, Failing, Loss, Order, RestoredFrom, WithoutVote, all_restored, bare_quorum,
+    change_broken_off, change_interrupted, counter_runs_out, deaf_servers, emptied_and_down,
     emptied_beside_strange_data, full_together, heir_that_stands_still, held_lock, lagging,
     lagging_and_damaged, leader_cut_off, leader_removed, lost_for_good, one_becomes_three,
     passing_data, restored_and_down, restored_while_running, rolling_restart, two_emptied,
@@ -21,6 +21,17 @@ fn lagging_and_damaged_servers_wait_for_the_third() {
             let failure = outcome.failure();
             assert!(outcome.violations.is_empty(), "{loss:?} {failure}");
             assert!(outcome.counts.of("leaders") >= 2, "{loss:?} {failure}");
+        }
+    }
+}
+
+#[test]
+fn a_bare_quorum_finds_a_leader_long_before_the_init_limit() {
+    for absence in [Absence::Dead, Absence::Frozen] {
+        for seed in 1..=4 * SEEDS {
+            let outcome = bare_quorum(seed, absence);
+            let failure = outcome.failure();
+            assert!(outcome.violations.is_empty(), "{absence:?} {failure}");
         }
     }
 }

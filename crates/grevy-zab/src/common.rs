@@ -5,7 +5,8 @@ use crate::leader::Evidence;
 use crate::limits::Limits;
 use crate::membership::{EnsembleMembers, Memberships};
 use crate::output::{LinkId, Output};
-use crate::past::{Lost, Origin, Past, Voters, Written, differ};
+use crate::past::{Holds, Lost, Origin, Past, Voters, Written, differ};
+use crate::survivors::Survivors;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -24,6 +25,15 @@ pub struct Timing {
     pub sync: Duration,
     /// `connectToLearnerMasterLimit` × `tickTime`: for connecting to the leader.
     pub connect: Duration,
+}
+
+impl Timing {
+    /// Longest wait for each step of agreeing on an epoch. These steps move no data, and `initLimit` may be hours. A
+    /// leader may wait `syncLimit` for voters that could object to its history.
+    pub(crate) fn agreement(&self) -> Duration {
+        const LEAST: Duration = Duration::from_secs(5);
+        (self.sync + self.sync / 2).max(LEAST).min(self.init)
+    }
 }
 
 /// Promises about epochs. Both only grow, across restarts too (P25).
@@ -89,6 +99,7 @@ pub(crate) struct Common {
     pub least_epoch: Epoch,
     /// The last epoch in which this process has served. A quorum has agreed on it.
     pub served_in: Epoch,
+    pub survivors: Survivors,
     /// Whether another server with data was expected to lead, and nobody has led. This process makes way
     /// for none any more.
     pub waited_in_vain: bool,
@@ -248,6 +259,13 @@ impl Common {
     /// be another one. Its servers refuse this one by themselves if they have data.
     pub fn is_no_rival(&self, past: &Past) -> bool {
         past.is_blank() || differ(past.origin.number, self.number)
+    }
+
+    /// Whether clients have written into the history here, and `past` is that same history or an unwritten one. A copy
+    /// that was restored is neither.
+    pub fn covers(&self, past: &Past) -> bool {
+        let is_same = self.number != 0 && past.origin.number == self.number;
+        self.is_written() && (past.is_blank() || is_same && past.holds != Holds::Remains)
     }
 
     /// Whether every connected voter has told of its history, and none has older data than this

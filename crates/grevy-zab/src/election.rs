@@ -82,6 +82,8 @@ pub struct Election {
     patience: Option<Time>,
     interval: Duration,
     resend_at: Time,
+    /// Whether this server has had to repeat its vote.
+    is_stalled: bool,
     /// While a quorum agrees: the end of the wait for better votes.
     finalize_at: Option<Time>,
     /// A server that is left out until this time; see [`Election::shun`].
@@ -118,6 +120,7 @@ impl Election {
             patience: Some(now + config.begin_wait),
             interval: config.min_interval,
             resend_at: now + config.min_interval,
+            is_stalled: false,
             finalize_at: None,
             shunned: None,
             put_off: None,
@@ -246,6 +249,7 @@ impl Election {
             self.reconsider_established();
         }
         if now >= self.resend_at && !self.over {
+            self.is_stalled = true;
             self.send_all();
             let is_connected = |peer: &Peer| peer.connected == Some(true);
             if !self.peers.values().any(is_connected) {
@@ -386,6 +390,9 @@ impl Election {
             });
         } else if electable && vote.beats(&self.proposal) {
             self.propose(vote);
+        } else if self.is_stalled && !self.votes.contains_key(&from) && self.proposal.beats(&vote) {
+            // The other server has come late, and the next repetition may be a minute away.
+            self.send(from);
         }
         self.votes.insert(from, record);
     }
@@ -449,7 +456,10 @@ impl Election {
         if self.over || is_put_off || self.shuns(leader) {
             return;
         }
-        let supporters = supporters(&self.established, record);
+        let mut supporters = supporters(&self.established, record);
+        if self.may_complete(record) {
+            supporters.insert(self.candidate.id);
+        }
         // Joining a leader elects nobody, so the configuration in force is enough. A proposed one
         // may have died with its leader, and would keep this server from the next one for ever.
         let is_enough = match record.vote.leader == self.candidate.id {
@@ -462,6 +472,22 @@ impl Election {
         if is_enough && self.leads(&self.established, record) {
             self.finish(record.vote, supporters, true);
         }
+    }
+
+    /// Whether this server counts itself for the leader that `record` names. Other followers may be frozen, and the leader
+    /// would wait `syncLimit` for them. In a quick election, the leader may be about to step down.
+    fn may_complete(&self, record: &Record) -> bool {
+        let (vote, own) = (&record.vote, &self.candidate);
+        let leader = self.peers.get(&vote.leader);
+        // An established leader tells its present epoch, with the zxid that it was elected with.
+        let may_be_established = vote.epoch > i64::from(vote.zxid.epoch().0);
+        let may_have_all = vote.epoch > own.epoch
+            || vote.epoch == own.epoch && (may_be_established || vote.zxid >= own.zxid);
+        self.is_stalled
+            && own.voter_status == VoterStatus::Normal
+            && leader.is_some_and(|leader| leader.connected == Some(true))
+            && may_have_all
+            && self.electable(vote)
     }
 
     /// Whether the leader that `record` names knows that it leads: it has said so, or is this

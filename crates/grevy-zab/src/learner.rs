@@ -79,6 +79,8 @@ pub(crate) struct Learner {
     /// Whether UPTODATE came before this server had acknowledged NEWLEADER: a quorum of others had.
     is_established: bool,
     healed: bool,
+    /// Whether another voter has looked for a leader while this server joins.
+    is_needed: bool,
 }
 
 #[derive(Debug)]
@@ -146,6 +148,7 @@ impl Learner {
             lost: Lost::default(),
             is_established: false,
             healed: false,
+            is_needed: false,
         }
     }
 
@@ -217,8 +220,7 @@ impl Learner {
         }
         self.link = Some(link);
         self.phase = Phase::Introduced;
-        let timeout = common.timing.init;
-        common.output(Output::LinkTimeout { link, timeout });
+        self.limit_silence(common);
         let heals = self.kind == LearnerKind::Healing;
         let info = LearnerInfo {
             observer: self.kind != LearnerKind::Follower,
@@ -238,6 +240,29 @@ impl Learner {
         common.send(link, Packet::LearnerInfo(info));
     }
 
+    /// Notes that another voter looks for a leader in another round. That voter may need this server.
+    pub fn hear_of_election(&mut self, common: &mut Common) {
+        if !core::mem::replace(&mut self.is_needed, true) && self.phase < Phase::Entered {
+            self.limit_silence(common);
+        }
+    }
+
+    /// Sets how long the leader may be silent while this server joins. A leader may take long to begin a transfer, but it may
+    /// also be frozen. ZooKeeper's leaders always get `initLimit`, because they load their data first.
+    fn limit_silence(&self, common: &mut Common) {
+        let is_grevy = common
+            .pasts
+            .get(&self.dials())
+            .is_some_and(|it| it.run != 0);
+        let timeout = match is_grevy && (self.phase == Phase::Introduced || self.is_needed) {
+            true => common.timing.agreement(),
+            false => common.timing.init,
+        };
+        if let Some(link) = self.link {
+            common.output(Output::LinkTimeout { link, timeout });
+        }
+    }
+
     /// Handles a packet of the leader, except pings, syncs and answers about sessions.
     pub fn handle_packet(&mut self, common: &mut Common, packet: Packet) -> Result<(), RoleEnded> {
         match (self.phase, packet) {
@@ -253,7 +278,9 @@ impl Learner {
                 common.leader_has_dialect = dialect;
                 common.leader_confirms = confirms;
                 self.compare_histories(common, epoch, history)?;
-                self.promise(common, epoch)
+                self.promise(common, epoch)?;
+                self.limit_silence(common);
+                Ok(())
             }
             (Phase::Promised, Packet::Diff(_)) => self.keep(common),
             (Phase::Promised, Packet::Trunc(to)) => self.truncate(common, to),

@@ -15,6 +15,7 @@ mod learner;
 mod limits;
 mod output;
 mod past;
+mod survivors;
 #[cfg(test)]
 mod testing;
 

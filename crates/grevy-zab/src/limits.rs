@@ -7,8 +7,8 @@ use core::time::Duration;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
     /// Time after which an elected server gives up waiting for a quorum's epochs, if one of its
-    /// electors looks for a leader again (`leader.maxTimeToWaitForEpoch`). `None`: it always waits
-    /// for `initLimit`.
+    /// electors looks for a leader again (`leader.maxTimeToWaitForEpoch`). `None`: it waits as long as
+    /// for any other step, and `initLimit` at most.
     pub epoch_wait: Option<Duration>,
     /// Most observers that are sent a snapshot at a time (`leader.maxConcurrentSnapSyncs`).
     pub snapshots: usize,

@@ -25,6 +25,7 @@ use crate::limits::Limits;
 use crate::membership::{EnsembleMembers, Memberships};
 use crate::output::{LinkId, Output, Part};
 use crate::past::{Lost, Origin, Voters, Written};
+use crate::survivors::Survivors;
 use crate::time::Time;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
@@ -260,6 +261,7 @@ impl Peer {
                 evidence: Evidence::default(),
                 least_epoch: Epoch(0),
                 served_in: Epoch(0),
+                survivors: Survivors::default(),
                 waited_in_vain: false,
                 connected: BTreeMap::new(),
                 rewriting: false,
@@ -370,6 +372,9 @@ impl Peer {
             return;
         }
         self.end_relay(&why);
+        if self.leads() || self.leader_link().is_some() {
+            self.common.survivors = Survivors::new(self.common.served_in, &self.common.pasts);
+        }
         match core::mem::replace(&mut self.role, Role::Draining { until }) {
             Role::Leading(leader) => leader.end(&mut self.common, &why),
             Role::Learning(learner) => learner.end(&mut self.common, &why),

@@ -1,9 +1,10 @@
 //! Time until an ensemble has a leader again. In whatever order servers learn things, none waits
 //! for anything but messages and its disk.
 
-use crate::cluster;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, TICK};
 use crate::turns::open;
+use grevy_proto::Zxid;
+use grevy_proto::txn::Txn;
 use grevy_zab::Part;
 use std::time::Duration;
 
@@ -102,7 +103,7 @@ fn one_that_can_be_elected_and_not_be_joined_does_not_stop_the_others() {
         let mut cluster = Cluster::new(3, 0, seed);
         cluster.deaf = [2].into();
         cluster.start_all();
-        let limit = cluster::TICK * 10;
+        let limit = TICK * 10;
         cluster.run_until("the others serve", limit, |c| c.serves(0) && c.serves(1));
         cluster.run_until("it follows them", SECONDS, |c| c.serves(2));
         cluster.check_agreement();
@@ -131,5 +132,188 @@ fn a_follower_that_missed_the_first_write_joins_once_and_votes() {
             c.leader().is_some() && c.serves(follower)
         });
         assert!(cluster.exists(follower, "/first"));
+    }
+}
+
+/// Starts servers, with data that a client has written.
+fn with_data(voters: usize, seed: u64, sync_limit: u32) -> Cluster {
+    let mut cluster = Cluster::new(voters, 0, seed);
+    cluster.sync_limit = sync_limit;
+    cluster.start_all();
+    cluster.all_serve(SECONDS);
+    let client = open(&mut cluster, 0);
+    cluster.create(0, client, "/data");
+    cluster.run_for(Duration::from_secs(1));
+    cluster
+}
+
+fn has_leader(cluster: &Cluster) -> bool {
+    cluster.leader().is_some()
+}
+
+/// Gives a follower a proposal that no other server has.
+fn propose_to(cluster: &mut Cluster, leader: usize, follower: usize) {
+    let zxid = Zxid(cluster.last_zxid(follower).0 + 1);
+    cluster.forge_proposal(leader, follower, zxid, &Txn::Error(-101));
+    cluster.finish_all();
+}
+
+/// The new leader has a later epoch and no transaction of it, so the former leader needs a snapshot. The third server
+/// is awaited for five ticks, and `initLimit` is ten.
+#[test]
+fn a_former_leader_whose_epoch_left_no_trace_makes_a_quorum() {
+    for seed in 1..=10 {
+        let mut cluster = with_data(3, seed, 5);
+        let clients = [0, 1, 2].map(|at| open(&mut cluster, at));
+        cluster.finish_all();
+        let first = cluster.leader().unwrap();
+        cluster.kill(first);
+        cluster.run_within("a second leader", PAUSES, has_leader);
+        cluster.start(first);
+        cluster.all_serve(SECONDS);
+        let former = cluster.leader().unwrap();
+        cluster.isolate(former, true);
+        cluster.create(former, clients[former], "/alone");
+        cluster.finish_all();
+        cluster.kill(former);
+        cluster.run_within("a third leader", PAUSES, has_leader);
+        cluster.finish_all();
+        let other = (former + 1) % 3;
+        [other, (former + 2) % 3]
+            .into_iter()
+            .for_each(|at| cluster.kill(at));
+        cluster.isolate(former, false);
+        [former, other].into_iter().for_each(|at| cluster.start(at));
+        cluster.run_within("a quorum", 6 * TICK, |c| c.serves(former));
+        assert!(cluster.exists(former, "/data") && !cluster.exists(former, "/alone"));
+    }
+}
+
+#[test]
+fn a_late_survivor_with_the_longest_log_keeps_its_clients() {
+    for seed in 1..=10 {
+        let mut cluster = with_data(5, seed, 5);
+        let leader = cluster.leader().unwrap();
+        let late = (leader + 1) % 5;
+        let client = open(&mut cluster, late);
+        cluster.finish_all();
+        cluster.stuck.insert(late);
+        propose_to(&mut cluster, leader, late);
+        cluster.kill(leader);
+        cluster.run_within("a leader", TICK, has_leader);
+        cluster.stuck.clear();
+        cluster.run_within("its return", PAUSES, |c| c.serves(late));
+        assert!(cluster.session(late, client).is_some(), "seed {seed}");
+        cluster.check_agreement();
+    }
+}
+
+/// The others go through the same epoch again, and give its zxids to other writes.
+#[test]
+fn a_server_that_was_down_while_the_others_were_restored_takes_over_all_their_data() {
+    for seed in 1..=10 {
+        let mut cluster = with_data(3, seed, 5);
+        let write = |cluster: &mut Cluster, name: &str, count| {
+            cluster.run_within("a leader", SECONDS, |c| c.serves(0) && c.serves(1));
+            let client = open(cluster, 0);
+            for number in 0..count {
+                cluster.create(0, client, &format!("/{name}{number}"));
+            }
+            cluster.finish_all();
+        };
+        (0..3).for_each(|at| cluster.kill(at));
+        let volumes = [0, 1].map(|at| cluster.copy_disk(at));
+        cluster.start_all();
+        cluster.all_serve(SECONDS);
+        write(&mut cluster, "before", 4);
+        (0..3).for_each(|at| cluster.kill(at));
+        for (at, volume) in volumes.into_iter().enumerate() {
+            cluster.put_back(at, volume);
+            cluster.start(at);
+        }
+        write(&mut cluster, "after", 2);
+        cluster.start(2);
+        cluster.all_serve(SECONDS);
+        assert!(cluster.exists(2, "/after0") && !cluster.exists(2, "/before0"));
+    }
+}
+
+#[test]
+fn an_elected_server_does_not_wait_for_an_elector_that_has_died() {
+    for seed in 1..=30 {
+        let mut cluster = with_data(3, seed, 5);
+        let old = cluster.leader().unwrap();
+        if seed % 3 == 0 {
+            // The old leader returns with the longest log.
+            let client = open(&mut cluster, old);
+            cluster.finish_all();
+            cluster.behind.extend(0..3);
+            cluster.isolate(old, true);
+            cluster.create(old, client, "/alone");
+            cluster.finish_all();
+            cluster.behind.clear();
+        }
+        cluster.kill(old);
+        cluster.isolate(old, false);
+        let is_elected = |c: &Cluster, at| c.part(at) == Some(Part::PreparingToLead);
+        cluster.run_within("an election", PAUSES, |c| {
+            (0..3).any(|at| is_elected(c, at))
+        });
+        let elector = (0..3).find(|at| *at != old && !is_elected(&cluster, *at));
+        let elector = elector.unwrap();
+        cluster.kill(elector);
+        cluster.finish_all();
+        cluster.start(if seed % 2 == 0 { old } else { elector });
+        cluster.run_within(&format!("seed {seed}"), TICK, has_leader);
+    }
+}
+
+/// After a start of all servers, the restarted elector is in the same round again.
+#[test]
+fn an_elector_that_restarts_at_any_step_of_the_first_election_is_not_waited_for() {
+    for steps in 0..60 {
+        let mut cluster = with_data(3, 1, 5);
+        (0..3).for_each(|at| cluster.kill(at));
+        [0, 2].into_iter().for_each(|at| cluster.start(at));
+        let is_elected = |c: &Cluster| c.part(2) == Some(Part::PreparingToLead);
+        cluster.run_within("an election", TICK, is_elected);
+        (0..steps).for_each(|_| cluster.step());
+        cluster.isolate(0, true);
+        cluster.kill(0);
+        cluster.isolate(0, false);
+        cluster.start(0);
+        cluster.run_within(&format!("{steps} steps"), 2 * TICK, |c| c.serves(0));
+    }
+}
+
+#[test]
+fn a_follower_returns_to_its_leader_while_the_other_follower_is_frozen() {
+    for seed in 1..=10 {
+        let mut cluster = with_data(3, seed, 20);
+        let leader = cluster.leader().unwrap();
+        let [frozen, back] = [1, 2].map(|step| (leader + step) % 3);
+        cluster.hang(frozen);
+        cluster.kill(back);
+        cluster.start(back);
+        cluster.run_within("its return", TICK, |c| c.serves(back));
+        assert_eq!(cluster.leader(), Some(leader));
+    }
+}
+
+/// The other survivor repeats its vote only once a second by then.
+#[test]
+fn a_survivor_whose_disk_stood_still_hears_the_better_vote_at_once() {
+    for stall in (3000..4000).step_by(100).map(Duration::from_millis) {
+        let mut cluster = with_data(3, 1, 1);
+        let leader = cluster.leader().unwrap();
+        let mut others = (0..3).filter(|at| *at != leader);
+        let [slow, better] = [(); 2].map(|()| others.next().unwrap());
+        cluster.stuck.insert(slow);
+        propose_to(&mut cluster, leader, slow);
+        propose_to(&mut cluster, leader, better);
+        cluster.kill(leader);
+        cluster.run_for(stall);
+        cluster.stuck.clear();
+        cluster.run_within(&format!("{stall:?}"), PAUSES, has_leader);
     }
 }

@@ -141,31 +141,6 @@ fn an_observer_takes_its_time_to_look_for_the_next_leader() {
     cluster.run_until("it observes again", SECONDS, |c| c.serves(3));
 }
 
-#[test]
-fn an_elected_server_without_followers_gives_up_after_the_epoch_wait() {
-    for (wait, expected) in [(None, false), (Some(Duration::from_millis(200)), true)] {
-        let mut cluster = Cluster::new(3, 0, 1);
-        cluster.limits.epoch_wait = wait;
-        cluster.start_all();
-        cluster.all_serve(SECONDS);
-        let first = cluster.leader().unwrap();
-        cluster.kill(first);
-        let elected =
-            |c: &Cluster| (0..3).find(|at| matches!(c.part(*at), Some(Part::PreparingToLead)));
-        cluster.run_until("an elected server", SECONDS, |c| elected(c).is_some());
-        let leader = elected(&cluster).unwrap();
-        let elector = 3 - first - leader;
-        cluster.kill(elector);
-        cluster.run_for(Duration::from_millis(300));
-        // One alone cannot elect another leader, and it knows nothing of the round.
-        cluster.start(elector);
-        cluster.run_for(Duration::from_secs(3));
-        assert_eq!(cluster.serves(leader), expected);
-        cluster.start(first);
-        cluster.all_serve(SECONDS);
-    }
-}
-
 /// Several requests may come at once when the first of them finds the epoch's zxids used up.
 #[test]
 fn the_end_of_an_epoch_is_the_beginning_of_another() {

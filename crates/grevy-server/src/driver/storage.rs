@@ -46,6 +46,10 @@ impl Reports for Driver {
         self.with_node(|node, _| node.snapshot_installed(now, &self.tree.read()));
     }
 
+    fn may_hold_clients(&self, link: LinkId) -> bool {
+        self.look_at_node(|node| node.peer().is_survivor(link))
+    }
+
     fn log_read(&self, link: LinkId, entries: Option<Vec<LogEntry>>) {
         let now = self.clock.now();
         self.with_node(|node, _| node.log_read(now, link, entries));

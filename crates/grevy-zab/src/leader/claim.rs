@@ -96,6 +96,17 @@ impl Claim {
             || accepted.is_some_and(|all| all.values().any(|accepted| *accepted >= self.epoch))
     }
 
+    /// Whether the voters that have not told of an earlier epoch are a quorum, and no other voter is waited for. Copies
+    /// of a history have the same number, so that alone proves too little.
+    pub fn is_unopposed(&self, common: &Common, now: Time) -> bool {
+        let is_earlier = |past: &Past| past.epoch < i64::from(self.epoch.0);
+        let may_know = |server| !common.pasts.get(&server).is_some_and(is_earlier);
+        let is_awaited =
+            |server| !common.pasts.contains_key(&server) && self.waits_for(common, now, server);
+        common.members.committed().quorum.is_quorum(may_know)
+            && !common.members.voters().into_iter().any(is_awaited)
+    }
+
     /// Whether this process has served in the epoch.
     fn was_lived_in(&self, common: &Common) -> bool {
         self.epoch > Epoch(0) && common.served_in == self.epoch

@@ -53,10 +53,14 @@ pub(crate) struct Leader {
     began_with: (Epoch, Zxid),
     /// Whether it may lead with that history.
     claim: Claim,
+    /// Whether the claim has been found [unopposed](Claim::is_unopposed).
+    was_unopposed: bool,
     /// Servers that have done what the present phase waits for.
     support: BTreeSet<ServerId>,
     /// Voters that have another leader, or look for one in a later round, as they said last.
     elsewhere: BTreeSet<ServerId>,
+    /// Voters that cannot accept this epoch: they are ahead of this server, or have accepted the epoch before.
+    barred: BTreeSet<ServerId>,
     links: BTreeMap<LinkId, Progress>,
     introductions: Introductions,
     /// Last durable transaction of each voter, in this epoch.
@@ -124,15 +128,17 @@ impl Leader {
         common.number_history();
         let mut leader = Self {
             phase: Phase::Discovery,
-            deadline: now + common.timing.init,
+            deadline: now + common.timing.agreement(),
             began: now,
             electors,
             // Without a next epoch, it never gets beyond the first phase.
             epoch: (common.epochs.accepted.next().unwrap_or(Epoch::MAX)).max(common.least_epoch),
             began_with: (common.epochs.current, common.history.last()),
             claim: Claim::new(common.epochs.current, now, common.timing),
+            was_unopposed: false,
             support: BTreeSet::from([common.me]),
             elsewhere: BTreeSet::new(),
+            barred: BTreeSet::new(),
             links: BTreeMap::new(),
             introductions: Introductions::default(),
             acked: BTreeMap::new(),
@@ -162,8 +168,10 @@ impl Leader {
             epoch: last.epoch(),
             began_with: (last.epoch(), last),
             claim: Claim::new(last.epoch(), Time(0), common.timing),
+            was_unopposed: false,
             support: BTreeSet::new(),
             elsewhere: BTreeSet::new(),
+            barred: BTreeSet::new(),
             links: BTreeMap::new(),
             introductions: Introductions::default(),
             acked: BTreeMap::from([(common.me, last)]),
@@ -211,7 +219,7 @@ impl Leader {
     }
 
     /// Hears on the election port what a voter is doing. Gives up before the time limit if too many
-    /// voters have another leader than that of this `round`, or too many electors look for another.
+    /// voters have another leader than that of this `round`, or too many electors look for another or are gone.
     pub fn hear(
         &mut self,
         common: &Common,
@@ -223,7 +231,12 @@ impl Leader {
             return Ok(());
         }
         let follows = message.state != PeerState::Looking;
+        let (epoch, last) = self.began_with;
+        let is_ahead = (message.epoch, message.zxid) > (i64::from(epoch.0), last);
         let is_elsewhere = match message.state {
+            PeerState::Looking if is_ahead && !self.is_linked(from) => true,
+            // An elector has reached this round, so it has restarted if it is in an earlier one.
+            PeerState::Looking if self.electors.contains(&from) => message.round != round,
             PeerState::Looking => message.round > round,
             _ => follows && message.leader != common.me,
         };
@@ -234,11 +247,18 @@ impl Leader {
         if follows && !is_elsewhere {
             self.electors.insert(from);
         }
-        let left = |server: ServerId| !self.elsewhere.contains(&server);
         let elected = |server: ServerId| self.electors.contains(&server);
+        let is_gone = |server| {
+            elected(server)
+                && common.connected.get(&server) == Some(&false)
+                && !self.is_linked(server)
+        };
+        let left = |server: ServerId| !self.elsewhere.contains(&server) && !is_gone(server);
         let is_quorum = |of: &dyn Fn(ServerId) -> bool| common.members.is_quorum(of);
         // A reconfiguration may have made it the leader, without electors.
-        let may_come = is_quorum(&|server| left(server) && elected(server)) || !is_quorum(&elected);
+        let may_come =
+            is_quorum(&|server| left(server) && (elected(server) || self.is_linked(server)))
+                || !is_quorum(&elected);
         match is_quorum(&left) && may_come {
             true => Ok(()),
             false => Err(RoleEnded(format!(
@@ -246,6 +266,11 @@ impl Leader {
                 from.0
             ))),
         }
+    }
+
+    /// Whether the server has introduced itself on a connection that is still open.
+    fn is_linked(&self, server: ServerId) -> bool {
+        self.links.values().any(|it| it.server == Some(server))
     }
 
     /// Returns the server behind a connection.
@@ -399,12 +424,15 @@ impl Leader {
                  {})",
                 current.0, self.began_with.0.0, self.began_with.1
             );
+            self.barred.extend(voter);
             return self.hang_up(common, link, &text);
         }
         match self.phase {
             Phase::Accepting => {
-                if current.is_some() && last >= Zxid::ZERO {
-                    self.support.extend(voter);
+                match current {
+                    Some(_) if last >= Zxid::ZERO => self.support.extend(voter),
+                    Some(_) => {}
+                    None => self.barred.extend(voter),
                 }
                 self.try_enter(common);
             }
@@ -432,7 +460,7 @@ impl Leader {
         match self.phase {
             Phase::Promising if common.epochs.accepted == self.epoch => {
                 self.phase = Phase::Accepting;
-                self.deadline = now + common.timing.init;
+                self.deadline = now + common.timing.agreement();
                 self.support = BTreeSet::from([common.me]);
                 let links: Vec<LinkId> = self.links.keys().copied().collect();
                 for link in links {
@@ -522,6 +550,14 @@ impl Leader {
         }
         self.check_deadline(common, now)?;
         self.try_promise(common, now);
+        if self.phase == Phase::Synchronisation
+            && !self.was_unopposed
+            && self.claim.is_unopposed(common, now)
+        {
+            // A learner may have had to wait for this.
+            self.was_unopposed = true;
+            self.synchronise_accepted(common, now);
+        }
         self.send_slices(common, now);
         if now < self.next_ping {
             return Ok(());

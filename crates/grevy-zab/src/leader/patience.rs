@@ -20,8 +20,19 @@ impl Leader {
         common: &mut Common,
         now: Time,
     ) -> Result<(), RoleEnded> {
+        if self.is_hopeless(common) {
+            let text = "too few of the connected servers can accept this server as leader";
+            return Err(RoleEnded(text.into()));
+        }
         if self.is_established() || now < self.deadline {
             return Ok(());
+        }
+        let agreement = common.timing.agreement();
+        if self.phase < Phase::Synchronisation && agreement < common.timing.init {
+            let limit = agreement.as_millis();
+            return Err(RoleEnded(format!(
+                "no quorum accepted this server as leader within {limit} ms"
+            )));
         }
         let limit = common.timing.init.as_millis();
         if !self.lacks_only_snapshots(common) || self.stood_still(common, now) {
@@ -35,6 +46,17 @@ impl Leader {
              takes longer than {limit} ms (initLimit), and goes on"
         ));
         Ok(())
+    }
+
+    /// Whether a voter cannot accept the epoch, and the other connected ones are too few without that voter.
+    fn is_hopeless(&self, common: &Common) -> bool {
+        let may_accept = |server: ServerId| {
+            let is_here = common.connected.get(&server) == Some(&true) || self.is_linked(server);
+            self.support.contains(&server) || is_here && !self.barred.contains(&server)
+        };
+        self.phase == Phase::Accepting
+            && !self.barred.is_empty()
+            && !common.members.is_quorum(may_accept)
     }
 
     /// Whether a ping was due so long ago that the learners have left. They may have another leader by now.

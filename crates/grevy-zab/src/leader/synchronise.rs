@@ -38,13 +38,15 @@ impl Leader {
         };
         // A Java learner may keep removed transactions in a snapshot that it wrote when it was
         // elected (ZOOKEEPER-1549), or lose what comes behind TRUNC (ZOOKEEPER-5094). That does no
-        // harm if they are all outstanding here, too.
-        let has_other = !common.history.contains(last);
+        // harm if they are all outstanding here, too. A survivor keeps its clients by TRUNC.
+        let since = |server| common.survivors.since(server, &common.pasts);
+        let is_survivor = self.learner(link).and_then(since) == Some(last.epoch());
+        let may_harm = !is_survivor && !common.history.contains(last);
         let plan = match plan {
-            Plan::Trunc { .. } if has_other && self.phase == Phase::Broadcast => Plan::Snapshot,
+            Plan::Trunc { .. } if may_harm && self.phase == Phase::Broadcast => Plan::Snapshot,
             plan => plan,
         };
-        if plan == Plan::Snapshot && takes_back && !self.may_replace(common, last) {
+        if plan == Plan::Snapshot && takes_back && !self.may_replace(common, now, link, last) {
             // The learner is brought up to date once the leader is established. Until then it
             // cannot help to establish it.
             let server = self.links.get(&link).and_then(|learner| learner.server);
@@ -94,14 +96,18 @@ impl Leader {
     ///   that history. With that epoch, a quorum promised to acknowledge nothing older, and its
     ///   leader had everything that was committed by then. So these transactions never were
     ///   committed, and never will be. Another voter must know that epoch, as proof that it is this
-    ///   ensemble's (see `claim`).
+    ///   ensemble's (see `claim`). The voters that know it may be down. Then it is enough that the learner tells
+    ///   of the same history, and that nobody opposes.
     /// - For later epochs there is no such proof: the learner or this server may be of another
     ///   ensemble. The learner has its turn if this leader fails, because the next epoch is a later
     ///   one.
-    fn may_replace(&self, common: &Common, last: Zxid) -> bool {
+    fn may_replace(&self, common: &Common, now: Time, link: LinkId, last: Zxid) -> bool {
         let (epoch, _) = self.began_with;
+        let past = self.learner(link).and_then(|it| common.pasts.get(&it));
+        let is_proven = self.claim.is_known(common)
+            || past.is_some_and(|it| common.covers(it)) && self.claim.is_unopposed(common, now);
         let rest = common.history.next_after(common.history.committed());
-        last.epoch() < epoch && rest.is_none_or(|first| last < first) && self.claim.is_known(common)
+        last.epoch() < epoch && rest.is_none_or(|first| last < first) && is_proven
     }
 
     /// The end of the history that a quorum agrees on, or will agree on once the leader is

@@ -36,7 +36,13 @@ impl Peer {
                 self.answer(from, message);
                 self.judge(now, result);
             }
-            Role::Learning(_) => self.answer(from, message),
+            Role::Learning(learner) => {
+                let looks = message.state == PeerState::Looking && self.common.is_voter(from);
+                if looks && message.round != self.round {
+                    learner.hear_of_election(&mut self.common);
+                }
+                self.answer(from, message);
+            }
         }
         self.advance(now);
     }

@@ -134,6 +134,13 @@ impl Peer {
         }
     }
 
+    /// Whether the voter behind a connection to this leader has run since before the election. It may still hold clients.
+    pub fn is_survivor(&self, link: LinkId) -> bool {
+        let common = &self.common;
+        let voter = self.learner(link).filter(|server| common.is_voter(*server));
+        voter.is_some_and(|voter| common.survivors.since(voter, &common.pasts).is_some())
+    }
+
     /// When [`Peer::handle_timeout`] is due next.
     pub fn next_timeout(&self) -> Option<Time> {
         match &self.role {

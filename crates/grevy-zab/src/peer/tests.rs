@@ -59,7 +59,11 @@ fn outputs(peer: &mut Peer) -> Vec<Output> {
 
 /// Server 2, which server 1 has elected while nobody knew of server 3.
 fn elected() -> Peer {
-    let mut peer = start(2);
+    elected_with(Limits::default())
+}
+
+fn elected_with(limits: Limits) -> Peer {
+    let mut peer = start_in(2, MEMBERS, limits);
     peer.handle_peer(Time(0), ServerId(1), true);
     peer.handle_peer(Time(0), ServerId(3), false);
     peer.handle_notification(Time(0), ServerId(1), &says(PeerState::Looking, 2));
@@ -107,6 +111,25 @@ fn an_elected_server_that_an_elector_leaves_gives_way_at_once() {
     assert!(outputs(&mut peer).iter().any(looks));
     // The server remembers what it was told while it led.
     assert_eq!(peer.round, 2);
+}
+
+#[test]
+fn an_elector_that_looks_in_the_same_round_makes_its_leader_give_way_after_the_epoch_wait() {
+    let wait = Duration::from_millis(200);
+    for (epoch_wait, after, expected) in [
+        (None, wait, false),
+        (Some(wait), wait / 2, false),
+        (Some(wait), wait, true),
+    ] {
+        let mut peer = elected_with(Limits {
+            epoch_wait,
+            ..Limits::default()
+        });
+        outputs(&mut peer);
+        peer.handle_notification(Time(0) + after, ServerId(1), &says(PeerState::Looking, 1));
+        let looks = |output: &Output| matches!(output, Output::Became(Part::Looking { .. }));
+        assert_eq!(outputs(&mut peer).iter().any(looks), expected);
+    }
 }
 
 #[test]

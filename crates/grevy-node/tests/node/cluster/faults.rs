@@ -91,6 +91,18 @@ impl Cluster {
         self.servers[at].disk = Disk::default();
     }
 
+    /// Copies the disk of a server.
+    pub fn copy_disk(&self, at: usize) -> Disk {
+        self.servers[at].disk.clone()
+    }
+
+    /// Gives a server that is not running an earlier disk. Later transactions may then get the same zxids.
+    pub fn put_back(&mut self, at: usize, disk: Disk) {
+        assert!(!self.is_up(at));
+        self.servers[at].disk = disk;
+        self.applied.clear();
+    }
+
     /// Cuts a server off from all others, or reconnects it. Connections across a cut end.
     pub fn isolate(&mut self, at: usize, cut: bool) {
         for other in (0..self.len()).filter(|other| *other != at) {

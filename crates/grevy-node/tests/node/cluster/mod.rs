@@ -32,7 +32,7 @@ pub const TICK: Duration = Duration::from_millis(500);
 
 /// The part of a server that survives a crash.
 #[derive(Default, Clone)]
-struct Disk {
+pub struct Disk {
     epochs: Epochs,
     origin: Origin,
     log: Vec<(Zxid, Arc<[u8]>)>,

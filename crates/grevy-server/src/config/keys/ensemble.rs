@@ -34,7 +34,7 @@ keys! {
     "fastleader.minNotificationInterval" Property, ms(1), Value("200"), InEnsemble, "First and longest pause before a notification is repeated";
     "fastleader.maxNotificationInterval" Property, ms(1), Value("60000"), InEnsemble, "First and longest pause before a notification is repeated";
     "leaderServes" Property, YesNo, Value("yes"), InEnsemble, "`no`: [a leader without clients](ensembles.md#a-leader-without-clients)";
-    "leader.maxTimeToWaitForEpoch" Property, ms(-1), Value("-1"), InEnsemble, "Time to wait for a quorum's epochs; -1: `initLimit`";
+    "leader.maxTimeToWaitForEpoch" Property, ms(-1), Value("-1"), InEnsemble, "Time to wait for a quorum's epochs while an elector looks again; -1: `initLimit` at most";
     "leaderConnectDelayDuringRetryMs" Property, ms(0), Value("100"), InEnsemble, "Pause between attempts to connect to the leader";
     "leader.maxConcurrentSnapSyncs" Property, count(1), Value("10"), InEnsemble, "Most observers that are sent a snapshot, or transactions, at a time";
     "leader.maxConcurrentDiffSyncs" Property, count(1), Value("100"), InEnsemble, "Most observers that are sent a snapshot, or transactions, at a time";

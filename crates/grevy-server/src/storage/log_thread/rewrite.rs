@@ -192,7 +192,11 @@ pub(super) fn read(shared: &Arc<Shared>, link: LinkId, after: Zxid, until: Zxid)
     std::thread::Builder::new()
         .name("read-log".to_owned())
         .spawn(move || {
-            let found = shared.store.read_log(after, until, read_limit(&shared));
+            let limit = match shared.node.may_hold_clients(link) {
+                true => MAX_READ,
+                false => read_limit(&shared),
+            };
+            let found = shared.store.read_log(after, until, limit);
             let entries = found.unwrap_or_else(|error| {
                 warn!("cannot read the log back for a learner: {error}");
                 None

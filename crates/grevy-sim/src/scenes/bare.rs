@@ -1,0 +1,116 @@
+//! Servers crash in the middle of elections, and the last ones stay away. The bare quorum that is left must find a leader
+//! long before `initLimit`. Random runs cannot show that, because they bring all servers back.
+
+use super::removal::leader;
+use super::{options, restart};
+use crate::run::{Outcome, play};
+use crate::server::Server;
+use crate::world::World;
+use grevy_zab::{Epochs, Part, Peer};
+use std::time::Duration;
+
+/// Longest time until the quorum serves: some waits for frozen servers of five seconds each.
+const BOUND: Duration = Duration::from_secs(15);
+/// `initLimit`, in ticks of 200 ms.
+const INIT_TICKS: u32 = 150;
+
+/// The fate of the servers that stay away.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Absence {
+    /// Their connections end.
+    Dead,
+    /// Their connections stay, and nothing is answered.
+    Frozen,
+}
+
+/// Runs the scene with three or five voters.
+pub fn bare_quorum(seed: u64, absence: Absence) -> Outcome {
+    let mut options = options(seed, None);
+    (options.clients, options.requests) = (3, 200);
+    if let Some(ensemble) = &mut options.ensemble {
+        ensemble.voters = if seed.is_multiple_of(3) { 5 } else { 3 };
+        ensemble.init_ticks = INIT_TICKS;
+        ensemble.commit_log = if seed.is_multiple_of(2) { 3 } else { 500 };
+    }
+    play(options, |world| {
+        world.run_for(Duration::from_secs(2));
+        for _ in 0..world.random.between(1, 6) {
+            let away = take_away(world, Absence::Dead);
+            away.into_iter().for_each(|at| restart(world, at));
+        }
+        let away = take_away(world, absence);
+        await_service(world, &away);
+        world.end();
+    })
+}
+
+/// Takes away as many servers as the others can do without, mostly leaders. Returns these servers.
+fn take_away(world: &mut World, absence: Absence) -> Vec<usize> {
+    // Without writes, epochs leave no trace in the logs.
+    let is_quiet = world.random.one_in(3);
+    world.clients.iter_mut().for_each(|it| it.quiet = is_quiet);
+    let mut away = Vec::new();
+    while away.len() < world.servers.len() / 2 {
+        take_steps(world);
+        let any = world.random.index(world.servers.len());
+        let at = leader(world).filter(|_| world.random.percent(60));
+        let at = at.unwrap_or(any);
+        if away.contains(&at) {
+            continue;
+        }
+        away.push(at);
+        let server = &mut world.servers[at];
+        match absence {
+            Absence::Frozen => server.pause(&mut world.ctx, 2 * BOUND.as_micros() as u64),
+            Absence::Dead => {
+                server.stays_down = true;
+                server.kill(&mut world.ctx);
+            }
+        }
+    }
+    take_steps(world);
+    away
+}
+
+/// Lets some events happen. Counting these instead of time makes the next fault hit a handshake.
+fn take_steps(world: &mut World) {
+    let most = *world.random.pick(&[10, 100, 1000]);
+    for _ in 0..world.random.below(most) {
+        world.step();
+    }
+}
+
+/// Checks that all other servers than those `away` serve in time, unless they have a reason to wait.
+fn await_service(world: &mut World, away: &[usize]) {
+    let end = world.ctx.schedule.now() + BOUND;
+    let is_here = |server: &&Server| !away.contains(&server.index);
+    while world.ctx.schedule.now() < end && world.ctx.history.violations.is_empty() {
+        let mut here = world.servers.iter().filter(is_here);
+        let leads = |server: &Server| server.node().is_some_and(|it| it.peer().leads());
+        if here.clone().all(Server::serves) && here.any(leads) {
+            return world.ctx.counts.check("L1");
+        }
+        world.run_for(Duration::from_millis(100));
+    }
+    let nodes = world
+        .servers
+        .iter()
+        .filter(is_here)
+        .filter_map(Server::node);
+    let peers: Vec<_> = nodes.map(|node| node.peer()).collect();
+    if !may_wait(&peers) {
+        let parts: Vec<_> = peers.iter().map(|peer| peer.part()).collect();
+        let what = format!("without {away:?}, the others are {parts:?} after {BOUND:?}");
+        world.ctx.history.violate("L1", what);
+    }
+}
+
+/// Whether the servers are in one of the two documented waits. One was interrupted while it took over a snapshot, or all
+/// have accepted the epoch of a leader that froze just then.
+fn may_wait(peers: &[&Peer]) -> bool {
+    let has_accepted = |peer: &&Peer| {
+        let Epochs { accepted, current } = peer.epochs();
+        matches!(peer.part(), Part::Joining { .. }) && accepted > current
+    };
+    peers.iter().any(|peer| peer.abstains()) || peers.iter().all(has_accepted)
+}
