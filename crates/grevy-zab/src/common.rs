@@ -6,7 +6,6 @@ use crate::limits::Limits;
 use crate::membership::{EnsembleMembers, Memberships};
 use crate::output::{LinkId, Output};
 use crate::past::{Holds, Lost, Origin, Past, Voters, Written, differ};
-use crate::survivors::Survivors;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -25,15 +24,6 @@ pub struct Timing {
     pub sync: Duration,
     /// `connectToLearnerMasterLimit` × `tickTime`: for connecting to the leader.
     pub connect: Duration,
-}
-
-impl Timing {
-    /// Longest wait for each step of agreeing on an epoch. These steps move no data, and `initLimit` may be hours. A
-    /// leader may wait `syncLimit` for voters that could object to its history.
-    pub(crate) fn agreement(&self) -> Duration {
-        const LEAST: Duration = Duration::from_secs(5);
-        (self.sync + self.sync / 2).max(LEAST).min(self.init)
-    }
 }
 
 /// Promises about epochs. Both only grow, across restarts too (P25).
@@ -99,7 +89,8 @@ pub(crate) struct Common {
     pub least_epoch: Epoch,
     /// The last epoch in which this process has served. A quorum has agreed on it.
     pub served_in: Epoch,
-    pub survivors: Survivors,
+    /// Number of attempts to lead or to join that have run out of time since this server last served.
+    pub overdue: u32,
     /// Whether another server with data was expected to lead, and nobody has led. This process makes way
     /// for none any more.
     pub waited_in_vain: bool,
@@ -142,6 +133,17 @@ impl Common {
 
     pub fn warn(&mut self, text: impl Into<String>) {
         self.output(Output::Warning(text.into()));
+    }
+
+    /// Longest wait for a step of agreeing on an epoch. These steps move no data, and `initLimit` may be hours. A leader may
+    /// wait `syncLimit` for objections. The time doubles with each attempt that runs out, because disks or logins may be slow.
+    pub fn agreement(&self) -> Duration {
+        const LEAST: Duration = Duration::from_secs(5);
+        let Timing { init, sync, .. } = self.timing;
+        let first = (sync + sync / 2).max(LEAST);
+        first
+            .saturating_mul(2u32.saturating_pow(self.overdue))
+            .min(init)
     }
 
     /// Longest silence that is allowed to another server.

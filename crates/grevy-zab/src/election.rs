@@ -481,8 +481,8 @@ impl Election {
         let leader = self.peers.get(&vote.leader);
         // An established leader tells its present epoch, with the zxid that it was elected with.
         let may_be_established = vote.epoch > i64::from(vote.zxid.epoch().0);
-        let may_have_all = vote.epoch > own.epoch
-            || vote.epoch == own.epoch && (may_be_established || vote.zxid >= own.zxid);
+        // A leader of a later epoch may be another ensemble's, so its own word is not enough.
+        let may_have_all = vote.epoch == own.epoch && (may_be_established || vote.zxid >= own.zxid);
         self.is_stalled
             && own.voter_status == VoterStatus::Normal
             && leader.is_some_and(|leader| leader.connected == Some(true))

@@ -255,7 +255,7 @@ impl Learner {
             .get(&self.dials())
             .is_some_and(|it| it.run != 0);
         let timeout = match is_grevy && (self.phase == Phase::Introduced || self.is_needed) {
-            true => common.timing.agreement(),
+            true => common.agreement(),
             false => common.timing.init,
         };
         if let Some(link) = self.link {

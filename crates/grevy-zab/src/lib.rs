@@ -15,7 +15,6 @@ mod learner;
 mod limits;
 mod output;
 mod past;
-mod survivors;
 #[cfg(test)]
 mod testing;
 

@@ -12,12 +12,14 @@ use alloc::string::String;
 use core::fmt;
 use core::str::FromStr;
 use grevy_proto::election::{Notification, PeerState};
-use grevy_proto::{ServerId, Zxid};
+use grevy_proto::{Epoch, ServerId, Zxid};
 
 /// Beginning of the line with the summary.
 const PREFIX: &str = "#history ";
 /// Beginning of another line, if nothing is left of what clients have written. Earlier versions ignore it.
 const CLEARED: &str = "#cleared ";
+/// Beginning of another such line, if the process has served.
+const SERVED: &str = "#served ";
 
 /// The voters that had to agree on a history, and how many of them were enough. A server that ran
 /// alone was its only voter.
@@ -322,6 +324,8 @@ pub(crate) struct Past {
     /// The number of the process that it is told to, as far as the teller knew it. It distinguishes
     /// an answer from an old message that is sent again.
     pub to: u64,
+    /// The last epoch in which the teller's process has served; 0 if there is none.
+    pub served_in: Epoch,
 }
 
 impl Past {
@@ -333,6 +337,11 @@ impl Past {
     /// Whether clients have written into this history.
     pub fn is_written(&self) -> bool {
         matches!(self.holds, Holds::Traces | Holds::Data)
+    }
+
+    /// Whether the teller's process has last served in this epoch.
+    pub fn has_served_in(&self, epoch: Epoch) -> bool {
+        self.served_in == epoch && epoch > Epoch(0)
     }
 
     /// Whether this history gives way to `other`, another one: nothing is left of what clients have
@@ -383,11 +392,14 @@ impl Past {
     pub fn line(&self) -> String {
         let (holds, epoch, run, to) = (self.holds.name(), self.epoch, self.run, self.to);
         let end = self.end.unwrap_or(NO_END).0;
-        let line = format!("{PREFIX}{holds} {epoch} {run} {to} {end} {}", self.origin);
-        match self.holds {
-            Holds::Traces => format!("{line}\n{CLEARED}{}", self.created),
-            _ => line,
+        let mut line = format!("{PREFIX}{holds} {epoch} {run} {to} {end} {}", self.origin);
+        if self.holds == Holds::Traces {
+            line += &format!("\n{CLEARED}{}", self.created);
         }
+        if self.served_in > Epoch(0) {
+            line += &format!("\n{SERVED}{}", self.served_in.0);
+        }
+        line
     }
 
     fn parse(config: &str) -> Option<Self> {
@@ -397,7 +409,10 @@ impl Past {
         let mut field = || fields.next();
         let mut lines = config.lines();
         let cleared = lines.find_map(|line| line.strip_prefix(CLEARED)?.parse().ok());
+        let mut lines = config.lines();
+        let served = lines.find_map(|line| line.strip_prefix(SERVED)?.parse().ok());
         Some(Self {
+            served_in: Epoch(served.unwrap_or_default()),
             holds: match Holds::parse(field()?)? {
                 Holds::Data if cleared.is_some() => Holds::Traces,
                 holds => holds,
@@ -531,6 +546,7 @@ mod tests {
             origin: "9 1:2:3/2".parse().unwrap(),
             run: 77,
             to: 88,
+            served_in: Epoch(4),
             end: Some(Zxid(99)),
         };
         let plain = "server.1=a:1:2:participant\nversion=0";

@@ -25,7 +25,6 @@ use crate::limits::Limits;
 use crate::membership::{EnsembleMembers, Memberships};
 use crate::output::{LinkId, Output, Part};
 use crate::past::{Lost, Origin, Voters, Written};
-use crate::survivors::Survivors;
 use crate::time::Time;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
@@ -261,7 +260,7 @@ impl Peer {
                 evidence: Evidence::default(),
                 least_epoch: Epoch(0),
                 served_in: Epoch(0),
-                survivors: Survivors::default(),
+                overdue: 0,
                 waited_in_vain: false,
                 connected: BTreeMap::new(),
                 rewriting: false,
@@ -372,8 +371,12 @@ impl Peer {
             return;
         }
         self.end_relay(&why);
-        if self.leads() || self.leader_link().is_some() {
-            self.common.survivors = Survivors::new(self.common.served_in, &self.common.pasts);
+        let has_served = self.leads() || self.leader_link().is_some();
+        let has_tried = matches!(self.role, Role::Leading(_) | Role::Learning(_));
+        if has_served {
+            self.common.overdue = 0;
+        } else if has_tried && now - self.found_at >= self.common.agreement() {
+            self.common.overdue += 1;
         }
         match core::mem::replace(&mut self.role, Role::Draining { until }) {
             Role::Leading(leader) => leader.end(&mut self.common, &why),

@@ -128,7 +128,7 @@ impl Leader {
         common.number_history();
         let mut leader = Self {
             phase: Phase::Discovery,
-            deadline: now + common.timing.agreement(),
+            deadline: now + common.agreement(),
             began: now,
             electors,
             // Without a next epoch, it never gets beyond the first phase.
@@ -434,16 +434,17 @@ impl Leader {
                     Some(_) => {}
                     None => self.barred.extend(voter),
                 }
-                self.try_enter(common);
+                self.try_enter(common, now);
             }
             phase if phase >= Phase::Synchronisation => self.synchronise(common, now, link, last),
             _ => {}
         }
     }
 
-    fn try_enter(&mut self, common: &mut Common) {
+    fn try_enter(&mut self, common: &mut Common, now: Time) {
         if self.phase == Phase::Accepting && self.is_supported(common) {
             self.phase = Phase::Entering;
+            self.deadline = now + common.agreement();
             // A history that others have not taken over yet still belongs to its last voters.
             if common.voters.is_none() {
                 common.voters = common.voters_to_enter_with();
@@ -460,13 +461,13 @@ impl Leader {
         match self.phase {
             Phase::Promising if common.epochs.accepted == self.epoch => {
                 self.phase = Phase::Accepting;
-                self.deadline = now + common.timing.agreement();
+                self.deadline = now + common.agreement();
                 self.support = BTreeSet::from([common.me]);
                 let links: Vec<LinkId> = self.links.keys().copied().collect();
                 for link in links {
                     self.inform(common, link);
                 }
-                self.try_enter(common);
+                self.try_enter(common, now);
             }
             Phase::Entering if common.epochs.current == self.epoch => {
                 self.start_synchronisation(common, now);

@@ -27,7 +27,7 @@ impl Leader {
         if self.is_established() || now < self.deadline {
             return Ok(());
         }
-        let agreement = common.timing.agreement();
+        let agreement = common.agreement();
         if self.phase < Phase::Synchronisation && agreement < common.timing.init {
             let limit = agreement.as_millis();
             return Err(RoleEnded(format!(

@@ -38,9 +38,10 @@ impl Leader {
         };
         // A Java learner may keep removed transactions in a snapshot that it wrote when it was
         // elected (ZOOKEEPER-1549), or lose what comes behind TRUNC (ZOOKEEPER-5094). That does no
-        // harm if they are all outstanding here, too. A survivor keeps its clients by TRUNC.
-        let since = |server| common.survivors.since(server, &common.pasts);
-        let is_survivor = self.learner(link).and_then(since) == Some(last.epoch());
+        // harm if they are all outstanding here, too. After a restore of the others, a learner may also have the same
+        // zxids with other content. A process that has served in the epoch would refuse such a leader, and keeps its clients by TRUNC.
+        let past = self.learner(link).and_then(|it| common.pasts.get(&it));
+        let is_survivor = past.is_some_and(|it| it.has_served_in(last.epoch()));
         let may_harm = !is_survivor && !common.history.contains(last);
         let plan = match plan {
             Plan::Trunc { .. } if may_harm && self.phase == Phase::Broadcast => Plan::Snapshot,

@@ -276,6 +276,7 @@ impl Peer {
             },
             run: common.run,
             to: 0,
+            served_in: common.served_in,
         }
     }
 

@@ -7,7 +7,7 @@ use crate::membership::Memberships;
 use crate::output::{LinkId, Output, Part};
 use crate::time::Time;
 use alloc::vec::Vec;
-use grevy_proto::{ServerId, Zxid};
+use grevy_proto::{Epoch, ServerId, Zxid};
 
 impl Peer {
     /// Returns the next task.
@@ -134,11 +134,12 @@ impl Peer {
         }
     }
 
-    /// Whether the voter behind a connection to this leader has run since before the election. It may still hold clients.
+    /// Whether the voter behind a connection to this leader has served since its start. It may still hold clients.
     pub fn is_survivor(&self, link: LinkId) -> bool {
         let common = &self.common;
         let voter = self.learner(link).filter(|server| common.is_voter(*server));
-        voter.is_some_and(|voter| common.survivors.since(voter, &common.pasts).is_some())
+        let past = voter.and_then(|voter| common.pasts.get(&voter));
+        past.is_some_and(|past| past.served_in > Epoch(0))
     }
 
     /// When [`Peer::handle_timeout`] is due next.

@@ -132,6 +132,26 @@ fn an_elector_that_looks_in_the_same_round_makes_its_leader_give_way_after_the_e
     }
 }
 
+/// `syncLimit` is five seconds, and `initLimit` ten.
+#[test]
+fn an_elected_server_that_nobody_joins_waits_longer_each_time() {
+    let (mut peer, mut now) = (elected(), Time(0));
+    let waits = [(); 3].map(|()| {
+        let began = now;
+        while matches!(peer.role, Role::Leading(_)) {
+            now = peer.next_timeout().unwrap();
+            peer.handle_timeout(now);
+        }
+        let vote = Notification {
+            round: peer.round,
+            ..says(PeerState::Looking, 2)
+        };
+        peer.handle_notification(now, ServerId(1), &vote);
+        (now - began).as_millis()
+    });
+    assert_eq!(waits, [7_500, 10_000, 10_000]);
+}
+
 #[test]
 fn a_follower_remembers_who_looked_before_it() {
     for (since, connected, expected) in [(5, true, true), (6, true, false), (5, false, false)] {

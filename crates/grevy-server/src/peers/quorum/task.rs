@@ -171,6 +171,8 @@ impl Task {
                 self.received = beyond;
                 break;
             }
+            // A wait for this server's own disk is no silence of the leader.
+            self.link.hear();
             tokio::select! {
                 read = self.read(reader) => read?,
                 () = incoming.is_full() => break,
