@@ -82,10 +82,11 @@ fn repeated_lines_are_summed_up_but_the_audit_log_stays_whole() {
     for _ in 0..30 {
         server.ok(&["set", "/a", "x"]);
         let mut admin = TcpStream::connect(("127.0.0.1", port)).unwrap();
-        let request =
-            "POST /commands/shed HTTP/1.0\r\nContent-Length: 16\r\n\r\n{\"percentage\":0}";
-        admin.write_all(request.as_bytes()).unwrap();
-        admin.read_to_end(&mut Vec::new()).unwrap();
+        let head =
+            "POST /commands/shed HTTP/1.0\r\nAuthorization: digest root:pw\r\nContent-Length: 16";
+        write!(admin, "{head}\r\n\r\n{{\"percentage\":0}}").unwrap();
+        let answer = std::io::read_to_string(admin).unwrap();
+        assert!(answer.contains("connections_shed"), "{answer}");
     }
     server.stop();
     let mut log = String::new();
