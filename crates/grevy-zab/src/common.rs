@@ -266,8 +266,13 @@ impl Common {
     /// Whether clients have written into the history here, and `past` is that same history or an unwritten one. A copy
     /// that was restored is neither.
     pub fn covers(&self, past: &Past) -> bool {
-        let is_same = self.number != 0 && past.origin.number == self.number;
-        self.is_written() && (past.is_blank() || is_same && past.holds != Holds::Remains)
+        let is_same = self.has_number_of(past) && past.holds != Holds::Remains;
+        self.is_written() && (past.is_blank() || is_same)
+    }
+
+    /// Whether the history here has a number, and `past` has the same one.
+    fn has_number_of(&self, past: &Past) -> bool {
+        self.number != 0 && past.origin.number == self.number
     }
 
     /// Whether every connected voter has told of its history, and none has older data than this
@@ -276,8 +281,7 @@ impl Common {
     pub fn has_undisputed_data(&self) -> bool {
         let current = i64::from(self.epochs.current.0);
         let agrees = |past: &Past| {
-            let is_same = self.number != 0 && past.origin.number == self.number;
-            self.is_no_rival(past) || is_same || past.epoch >= current
+            self.is_no_rival(past) || self.has_number_of(past) || past.epoch >= current
         };
         let is_here = |id: &ServerId| {
             let connected = self.connected.get(id).copied();

@@ -16,7 +16,7 @@ pub type WatchedPaths<'a> = Vec<(&'a str, Vec<WatcherId>)>;
 impl WatchTable {
     /// The paths with data watches, in arbitrary order. There may be a million, so a report has parts,
     /// which count from 0. Returns `None` behind the last. A path whose watches change between two
-    /// parts may be in both.
+    /// parts may be in both. The server calls [`WatchTable::report_from`]; this function stays for earlier programs.
     pub fn report(&self, part: usize) -> Option<WatchedPaths<'_>> {
         self.report_places(part * PART, PART)
     }

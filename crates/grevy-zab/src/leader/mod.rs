@@ -57,7 +57,7 @@ pub(crate) struct Leader {
     was_unopposed: bool,
     /// Servers that have done what the present phase waits for.
     support: BTreeSet<ServerId>,
-    /// Voters that have another leader, or look for one in a later round, as they said last.
+    /// Voters that have another leader, look for one in another round, or vote for a longer history, as they said last.
     elsewhere: BTreeSet<ServerId>,
     /// Voters that cannot accept this epoch: they are ahead of this server, or have accepted the epoch before.
     barred: BTreeSet<ServerId>,
