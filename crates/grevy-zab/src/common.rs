@@ -146,6 +146,11 @@ impl Common {
             .min(init)
     }
 
+    /// Whether `server` has shown on the election port that it is a Grevy server.
+    pub fn is_grevy(&self, server: ServerId) -> bool {
+        self.pasts.get(&server).is_some_and(|past| past.run != 0)
+    }
+
     /// Longest silence that is allowed to another server.
     pub fn silence(&self) -> Duration {
         let sync = self.timing.sync;

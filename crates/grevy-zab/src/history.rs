@@ -10,7 +10,7 @@ use core::fmt;
 use grevy_proto::Zxid;
 
 /// Most bytes of committed transactions to keep, whatever their number.
-const MAX_BYTES: usize = 64 << 20;
+pub const MAX_HISTORY_BYTES: usize = 64 << 20;
 
 /// A zxid that does not follow the end of the history (P22: no holes).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -125,7 +125,7 @@ impl History {
     fn trim(&mut self) {
         // The newest committed one stays, however long it is: learners may have to hear of it.
         while self.committed_entries > self.limit
-            || (self.committed_bytes > MAX_BYTES && self.committed_entries > 1)
+            || (self.committed_bytes > MAX_HISTORY_BYTES && self.committed_entries > 1)
         {
             let Some(first) = self.entries.front() else {
                 return;
@@ -275,7 +275,7 @@ mod tests {
     fn the_newest_committed_transaction_is_kept_however_long() {
         let mut history = History::new(at(1, 5), 10);
         for zxid in [at(1, 6), at(1, 7)] {
-            let bytes = alloc::vec![0; MAX_BYTES + 1];
+            let bytes = alloc::vec![0; MAX_HISTORY_BYTES + 1];
             history.append(zxid, bytes.into()).unwrap();
         }
         history.commit(at(1, 7));

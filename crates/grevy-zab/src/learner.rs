@@ -122,7 +122,11 @@ impl Learner {
         common: &mut Common,
     ) -> Self {
         common.output(Output::Became(Part::Joining { leader }));
-        let timeout = common.timing.connect;
+        // A frozen leader's system accepts the connection, but no handshake of TLS or SASL ends.
+        let timeout = match common.is_grevy(master.unwrap_or(leader)) {
+            true => common.timing.connect.min(common.agreement()),
+            false => common.timing.connect,
+        };
         common.output(match master {
             Some(master) => Output::DialMaster { master, timeout },
             None => Output::Dial { leader, timeout },
@@ -250,10 +254,7 @@ impl Learner {
     /// Sets how long the leader may be silent while this server joins. A leader may take long to begin a transfer, but it may
     /// also be frozen. ZooKeeper's leaders always get `initLimit`, because they load their data first.
     fn limit_silence(&self, common: &mut Common) {
-        let is_grevy = common
-            .pasts
-            .get(&self.dials())
-            .is_some_and(|it| it.run != 0);
+        let is_grevy = common.is_grevy(self.dials());
         let timeout = match is_grevy && (self.phase == Phase::Introduced || self.is_needed) {
             true => common.agreement(),
             false => common.timing.init,

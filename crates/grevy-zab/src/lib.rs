@@ -20,7 +20,7 @@ mod testing;
 
 pub use common::{Epochs, Timing};
 pub use election::{ElectionConfig, Vote, VoterStatus};
-pub use history::LogEntry;
+pub use history::{LogEntry, MAX_HISTORY_BYTES};
 pub use leader::ProposeError;
 pub use learner::who_heals;
 pub use limits::Limits;

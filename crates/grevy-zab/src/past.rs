@@ -96,7 +96,9 @@ impl Voters {
     ) -> bool {
         let missing = self.servers.intersection(in_force).copied();
         let missing: BTreeSet<ServerId> = missing.filter(|server| !brings(*server)).collect();
-        missing.len() < self.enough || missing.into_iter().all(empty)
+        // Their files may have been changed to fewer voters while the server that tells this was down.
+        let enough = self.enough.min(in_force.len() / 2 + 1);
+        missing.len() < enough || missing.into_iter().all(empty)
     }
 }
 
@@ -585,5 +587,14 @@ mod tests {
             let complete = voters(of).are_complete(&in_force, |s| has(bring, s), |s| has(empty, s));
             assert_eq!(complete, expected, "{of} {bring:?} {empty:?}");
         }
+    }
+
+    /// Server 3 was down while the files of the others went from five voters to three.
+    #[test]
+    fn fewer_voters_may_have_agreed_on_more_than_a_stale_server_knows() {
+        let in_force = BTreeSet::from([1, 2, 3].map(ServerId));
+        let stale = voters("1:2:3:4:5/3");
+        assert!(!stale.are_complete(&in_force, |s| s.0 == 3, |s| s.0 == 2));
+        assert!(stale.are_complete(&in_force, |s| s.0 != 2, |s| s.0 == 2));
     }
 }

@@ -274,10 +274,8 @@ fn a_server_that_has_gone_does_not_help_to_establish_a_leader() {
     ]);
 }
 
-/// From a reconfiguration on, the leader needs quorums of both configurations: to commit, and to
-/// go on leading (ZOOKEEPER-1699).
-#[test]
-fn during_a_reconfiguration_both_quorums_are_needed() {
+/// Server 2, which leads server 1, and has proposed with 2.1 that servers 5 and 6 replace the others.
+fn reconfiguring() -> Server {
     let members = format!("{MEMBERS}\nversion=1");
     let mut server = Server::with(2, &["1.1"], &members, |config| config.reconfig = true);
     server.lead();
@@ -296,6 +294,14 @@ fn during_a_reconfiguration_both_quorums_are_needed() {
     let proposed = server.peer.propose(server.now, zxid, bytes, Some(next));
     proposed.unwrap();
     server.outputs();
+    server
+}
+
+/// From a reconfiguration on, the leader needs quorums of both configurations: to commit, and to
+/// go on leading (ZOOKEEPER-1699).
+#[test]
+fn during_a_reconfiguration_both_quorums_are_needed() {
+    let mut server = reconfiguring();
     server.check(&[("log durable 2.1", &[]), ("1 ACK 2.1", &[])]);
     // Server 1 goes on answering, and is a quorum of the old configuration.
     let mut told = Vec::new();
@@ -306,6 +312,83 @@ fn during_a_reconfiguration_both_quorums_are_needed() {
         told.extend(server.outputs());
     }
     assert!(told.contains(&"looks".to_owned()), "{told:?}");
+}
+
+/// The new voters alone may commit such a proposal. They must know by then that they vote.
+#[test]
+fn proposals_behind_a_reconfiguration_are_sent_behind_its_commit() {
+    let mut server = reconfiguring();
+    server.check(&[
+        ("propose 2.2", &["log 2.2"]),
+        ("5 FOLLOWERINFO 1", &["5 LEADERINFO 2"]),
+        (
+            "5 ACKEPOCH 1 1.1",
+            &["5 DIFF 1.1", "5 NEWLEADER 2", "5 PROPOSAL 2.1"],
+        ),
+        ("5 ACK 2.0", &["5 UPTODATE"]),
+        ("log durable 2.2", &[]),
+        ("1 ACK 2.1", &[]),
+    ]);
+    let mut told = server.tell("5 ACK 2.1");
+    told.retain(|output| output.starts_with('5'));
+    assert_eq!(told, ["5 COMMITANDACTIVATE", "5 PROPOSAL 2.2"]);
+    server.check(&[("5 ACK 2.2", &["1 COMMIT 2.2", "5 COMMIT 2.2"])]);
+}
+
+/// Server 2, elected again while its reconfiguration is only proposed.
+fn elected_again() -> Server {
+    let mut server = reconfiguring();
+    server.check(&[("log durable 2.1", &[])]);
+    server.peer.step_down(server.now, "a test");
+    server.tell("epochs durable");
+    server.lead_by(&[1, 5]);
+    server
+}
+
+/// The new voters may have committed more. With a later epoch, the shorter history would win the next election.
+#[test]
+fn a_leader_enters_no_epoch_before_a_quorum_of_the_proposed_voters_has_accepted() {
+    let mut server = elected_again();
+    for step in ["1 FOLLOWERINFO 2", "epochs durable"] {
+        server.tell(step);
+    }
+    server.check(&[
+        ("1 ACKEPOCH 2 2.1", &[]),
+        ("6 FOLLOWERINFO 2", &["6 LEADERINFO 3"]),
+        ("6 ACKEPOCH 2 2.2", &["6 hang up"]),
+        ("5 FOLLOWERINFO 2", &["5 LEADERINFO 3"]),
+        ("5 ACKEPOCH 2 2.1", &["save epochs 3 3"]),
+    ]);
+}
+
+/// Server 5 has entered epoch 3 of a leader that died before anybody else did.
+#[test]
+fn a_future_voter_with_a_later_epoch_and_no_more_transactions_counts() {
+    let mut server = elected_again();
+    server.tell("1 FOLLOWERINFO 3");
+    server.tell("epochs durable");
+    server.check(&[
+        ("1 ACKEPOCH 2 2.1", &[]),
+        ("5 FOLLOWERINFO 3", &["5 LEADERINFO 4"]),
+        ("5 ACKEPOCH 3 2.1", &["save epochs 4 4"]),
+    ]);
+}
+
+#[test]
+fn a_follower_owes_no_acknowledgement_of_a_proposal_that_is_held_back() {
+    let mut server = reconfiguring();
+    server.tell("propose 2.2");
+    server.tell("1 ACK 2.1");
+    // The new voter is still being brought up to date.
+    server.tell("5 FOLLOWERINFO 1");
+    server.tell("5 ACKEPOCH 1 1.1");
+    for _ in 0..16 {
+        server.now = server.now + SECOND / 2;
+        server.tell("1 ACK 2.1");
+        server.peer.handle_timeout(server.now);
+        let told = server.outputs();
+        assert!(told.iter().all(|it| it.ends_with("PING")), "{told:?}");
+    }
 }
 
 /// Observers are asked to acknowledge proposals from the one that gives them a vote: a

@@ -269,3 +269,42 @@ fn several_addresses_are_for_those_who_have_enabled_them() {
         assert_eq!(told.contains("other4"), enabled, "{told}");
     }
 }
+
+/// One old follower has only the reconfiguration, and the other has nothing. The leader dies before anybody hears of a commit.
+#[test]
+fn a_write_behind_a_reconfiguration_outlives_the_leader_if_it_was_acknowledged() {
+    for seed in 1..10 {
+        let mut cluster = Cluster::new(3, 2, seed);
+        cluster.reconfig = true;
+        cluster.configure(|config| {
+            config.prepare.reconfig = true;
+            config.prepare.skip_acl = true;
+        });
+        cluster.start_all();
+        cluster.all_serve(SECONDS);
+        let leader = cluster.leader().unwrap();
+        let client = cluster.connect(leader);
+        cluster.finish_all();
+        let line = |id| format!("server.{id}=host{id}:2888:3888:participant;2181");
+        cluster.stuck.extend([3, 4]);
+        cluster.behind.insert((leader + 1) % 3);
+        join(&mut cluster, leader, client, &[4, 5].map(line).join(","));
+        cluster.finish_all();
+        cluster.behind.insert((leader + 2) % 3);
+        let write = cluster.create(leader, client, "/behind");
+        cluster.finish_all();
+        cluster.behind.extend([3, 4]);
+        cluster.stuck.clear();
+        cluster.finish_all();
+        let replies = cluster.replies(leader, client);
+        cluster.isolate(leader, true);
+        cluster.kill(leader);
+        cluster.behind.clear();
+        cluster.run_until("another leader", SECONDS, |c| c.leader().is_some());
+        let exists = cluster.exists(cluster.leader().unwrap(), "/behind");
+        assert!(
+            exists || !replies.contains(&(write, ErrorCode::Ok)),
+            "{seed}"
+        );
+    }
+}

@@ -171,6 +171,9 @@ impl Election {
         voters.retain(|voter| !self.is_lost(*voter));
         let tells = |voter| Some((voter, self.told(voter).filter(|past| past.end.is_some())?));
         let told = voters.into_iter().map(tells).collect::<Option<_>>()?;
+        // Of equal histories, one with a weight comes first. No other server may lead.
+        let quorum = &self.memberships.committed().quorum;
+        let rank = |it: &Vote| (it.epoch, it.zxid, quorum.weight(it.leader) > 0, it.leader);
         let mut best: Option<Vote> = None;
         for (leader, past) in self.choose_history(told) {
             let next = Vote {
@@ -179,7 +182,7 @@ impl Election {
                 round: self.round(),
                 epoch: past.epoch,
             };
-            if best.is_none_or(|best| next.beats(&best)) {
+            if best.is_none_or(|best| rank(&next) > rank(&best)) {
                 best = Some(next);
             }
         }

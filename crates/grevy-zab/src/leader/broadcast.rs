@@ -71,6 +71,21 @@ impl Leader {
             self.reconfiguration = Some((zxid, configuration.clone()));
             common.propose_configuration(configuration);
         }
+        if zxid == self.last_sent() {
+            self.send_proposal(common, now, zxid, &entry);
+        }
+        common.output(Output::Append { zxid, entry });
+        Ok(())
+    }
+
+    /// The last proposal that learners get. Proposals behind a reconfiguration wait for its commit, because the new
+    /// voters alone may commit them. After a crash of this leader, those voters must know that they can be elected.
+    pub(super) fn last_sent(&self) -> Zxid {
+        let reconfiguration = self.reconfiguration.as_ref();
+        reconfiguration.map_or(self.last_proposed, |(zxid, _)| *zxid)
+    }
+
+    fn send_proposal(&mut self, common: &mut Common, now: Time, zxid: Zxid, entry: &Arc<[u8]>) {
         for (link, progress) in &mut self.links {
             if progress.is_registered() && !progress.observer {
                 progress.proposed(zxid, now);
@@ -78,8 +93,14 @@ impl Leader {
                 common.send(*link, Packet::Proposal { zxid, entry });
             }
         }
-        common.output(Output::Append { zxid, entry });
-        Ok(())
+    }
+
+    /// Sends the proposals that have waited for the commit of the reconfiguration `after`.
+    fn send_held(&mut self, common: &mut Common, now: Time, after: Zxid) {
+        let held = common.history.between(after, self.last_proposed);
+        for LogEntry { zxid, bytes } in held.cloned().collect::<Vec<_>>() {
+            self.send_proposal(common, now, zxid, &bytes);
+        }
     }
 
     /// Has observers acknowledge proposals if `next` gives them a vote, so that their
@@ -115,21 +136,23 @@ impl Leader {
     }
 
     /// Counts this server's own log, which is durable further on.
-    pub fn log_synced(&mut self, common: &mut Common) {
+    pub fn log_synced(&mut self, common: &mut Common, now: Time) {
         if self.phase >= Phase::Synchronisation {
             self.acked.insert(common.me, common.durable);
-            self.try_commit(common);
+            self.try_commit(common, now);
         }
     }
 
     pub(super) fn handle_ack(&mut self, common: &mut Common, now: Time, link: LinkId, zxid: Zxid) {
-        let (epoch_zxid, last) = (self.epoch_zxid(), self.last_proposed);
+        let (epoch_zxid, last) = (self.epoch_zxid(), self.last_sent());
         let Some(progress) = self.links.get_mut(&link) else {
             return;
         };
         if zxid.counter() == 0 {
             if zxid == epoch_zxid && progress.stage == Stage::Synchronising {
                 self.new_leader_acknowledged(common, now, link);
+            } else {
+                progress.began_to_serve(last, now);
             }
             return;
         }
@@ -145,7 +168,7 @@ impl Leader {
             *acked = zxid.max(*acked);
             // Committed transactions need no more acknowledgements.
             if zxid > common.history.committed() {
-                self.try_commit(common);
+                self.try_commit(common, now);
             }
         }
     }
@@ -157,10 +180,7 @@ impl Leader {
         progress.stage = Stage::Synchronised;
         progress.transfer = None;
         progress.deadline = now + common.silence();
-        // The time limit for acknowledging proposals starts here.
-        if let Some((_, since)) = &mut progress.oldest {
-            *since = now;
-        }
+        progress.took_history(now);
         let timeout = common.silence();
         common.output(Output::LinkTimeout { link, timeout });
         if let Some(server) = progress.server {
@@ -173,7 +193,7 @@ impl Leader {
         match self.phase {
             Phase::Broadcast => {
                 self.serve_learner(common, link);
-                self.try_commit(common);
+                self.try_commit(common, now);
             }
             _ => self.try_establish(common, now),
         }
@@ -187,7 +207,7 @@ impl Leader {
     }
 
     /// Commits everything that a quorum has acknowledged.
-    fn try_commit(&mut self, common: &mut Common) {
+    fn try_commit(&mut self, common: &mut Common, now: Time) {
         if self.phase != Phase::Broadcast || self.mode == Mode::Relays {
             return;
         }
@@ -211,18 +231,18 @@ impl Leader {
             // answer must come before the COMMIT, or learners would mix up their requests.
             self.confirmations.committed_before(zxid);
             self.release_syncs(common);
-            self.announce(common, zxid);
+            self.announce(common, now, zxid);
             common.commit(zxid);
             self.confirmations.committed(zxid);
             self.release_syncs(common);
             if self.activates == Some(zxid) {
                 // From here on another quorum counts.
-                return self.try_commit(common);
+                return self.try_commit(common, now);
             }
         }
     }
 
-    fn announce(&mut self, common: &mut Common, zxid: Zxid) {
+    fn announce(&mut self, common: &mut Common, now: Time, zxid: Zxid) {
         let activated = self
             .reconfiguration
             .take_if(|(proposed, _)| *proposed == zxid)
@@ -237,7 +257,10 @@ impl Leader {
             common.activate(Some(membership));
             // This server may have been the only one to agree until now.
             common.keep_voters();
-            self.successor = (leader != common.me).then_some(leader);
+            match leader == common.me {
+                true => self.send_held(common, now, zxid),
+                false => self.successor = Some(leader),
+            }
         }
     }
 

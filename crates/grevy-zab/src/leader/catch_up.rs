@@ -36,15 +36,14 @@ impl Leader {
     /// Keeps the transactions in memory that learners need behind a snapshot, or behind the log's files.
     pub(super) fn pin_history(&self, common: &mut Common) {
         let stages = self.links.values().map(|progress| progress.stage);
-        let behind_logs = stages.filter_map(|stage| match stage {
-            Stage::WaitsForLog { until, .. } | Stage::CatchesUp { until } => Some(until),
+        let needed = stages.filter_map(|stage| match (stage, self.snapshot) {
+            (Stage::WaitsForLog { until, .. } | Stage::CatchesUp { until }, _) => Some(until),
+            (Stage::WaitsForSnapshot { least }, Snapshotting::Started(zxid)) if least <= zxid => {
+                Some(zxid)
+            }
             _ => None,
         });
-        let behind_snapshot = match self.snapshot {
-            Snapshotting::Started(zxid) => Some(zxid),
-            _ => None,
-        };
-        common.history.pin(behind_logs.chain(behind_snapshot).min());
+        common.history.pin(needed.min());
     }
 
     /// Hands over entries from the log's files; `None` if these do not have them.

@@ -9,6 +9,7 @@ use super::progress::Stage;
 use super::{Leader, Phase};
 use crate::common::Common;
 use crate::output::LinkId;
+use crate::time::Time;
 use alloc::collections::VecDeque;
 use grevy_proto::Zxid;
 use grevy_proto::quorum::Packet;
@@ -84,8 +85,10 @@ impl Leader {
     }
 
     /// Handles a learner's answer to a ping.
-    pub fn ping_answered(&mut self, common: &mut Common, link: LinkId) {
+    pub fn ping_answered(&mut self, common: &mut Common, now: Time, link: LinkId) {
+        let last = self.last_sent();
         if let Some(progress) = self.links.get_mut(&link) {
+            progress.began_to_serve(last, now);
             progress.ping_answered();
             self.confirm(common);
             self.release_syncs(common);

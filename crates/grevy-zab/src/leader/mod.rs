@@ -374,12 +374,15 @@ impl Leader {
         });
     }
 
-    /// Whether a quorum supports the present phase. Only the configuration in force counts: not all
-    /// servers know a later one yet.
+    /// Whether a quorum supports the present phase. The configuration in force decides on the epoch. Entering the epoch also
+    /// needs the voters of a proposed configuration: they may have committed more, which a later epoch would outrank.
     fn is_supported(&self, common: &Common) -> bool {
-        let quorum = &common.members.committed().quorum;
-        self.support.contains(&common.me)
-            && quorum.is_quorum(|server| self.support.contains(&server))
+        let supports = |server| self.support.contains(&server);
+        supports(common.me)
+            && match self.phase {
+                Phase::Discovery => common.members.committed().quorum.is_quorum(supports),
+                _ => common.members.is_quorum(supports),
+            }
     }
 
     fn inform(&mut self, common: &mut Common, link: LinkId) {
@@ -415,9 +418,14 @@ impl Leader {
         // a quorum has accepted this leader, that is impossible, except for voters of a proposed
         // configuration: these are refused until the leader is established.
         let may_know = common.members.proposed().is_some() && voter.is_some();
+        // A future voter cannot be elected. If it has only entered a later epoch, barring it would stop every leader.
+        let in_force = common.members.committed();
+        let has_nothing_more =
+            voter.is_some_and(|voter| !in_force.is_voter(voter)) && last <= self.began_with.1;
         if let Some(current) = current
             && (self.phase == Phase::Accepting || (self.phase < Phase::Broadcast && may_know))
             && (current, last) > self.began_with
+            && !has_nothing_more
         {
             let text = format!(
                 "its history (epoch {}, up to {last}) is ahead of this leader's (epoch {}, up to \
@@ -605,8 +613,7 @@ impl Leader {
             .iter()
             .filter(|(_, progress)| progress.stage >= Stage::Synchronised)
             .filter_map(|(link, progress)| {
-                let (zxid, since) = progress.oldest?;
-                (now - since > common.timing.sync).then_some((*link, zxid))
+                Some((*link, progress.overdue(now, common.timing.sync)?))
             })
             .collect();
         for (link, zxid) in late {

@@ -64,7 +64,10 @@ pub(crate) struct Progress {
     /// Until when it counts as alive.
     pub deadline: Time,
     /// A transaction that it has not acknowledged, and the start of the time limit for that.
-    pub oldest: Option<(Zxid, Time)>,
+    oldest: Option<(Zxid, Time)>,
+    /// Time that the next acknowledgement may take, if that is above `syncLimit`. Proposals gather behind a snapshot. A
+    /// learner gains on them if it is quicker each time. `None`: UPTODATE has yet to arrive behind them.
+    lag: Option<Duration>,
     /// Rounds of the pings that it has not answered. Before UPTODATE, not every learner answers
     /// pings.
     pings: VecDeque<u64>,
@@ -88,6 +91,7 @@ impl Progress {
             transfer: None,
             deadline: now + timing.init + timing.sync,
             oldest: None,
+            lag: Some(Duration::ZERO),
             pings: VecDeque::new(),
             answered: 0,
             traffic: Traffic::since(now),
@@ -142,11 +146,36 @@ impl Progress {
         self.oldest.get_or_insert((zxid, now));
     }
 
+    /// Notes that it has acknowledged NEWLEADER. It need not acknowledge proposals before it has UPTODATE.
+    pub fn took_history(&mut self, now: Time) {
+        if let Some((_, since)) = &mut self.oldest {
+            *since = now;
+            self.lag = None;
+        }
+    }
+
+    /// Notes that UPTODATE has arrived, and starts the time limit for the proposals up to `last`.
+    pub fn began_to_serve(&mut self, last: Zxid, now: Time) {
+        if let (None, Some((_, since))) = (self.lag, self.oldest) {
+            self.lag = Some(now - since);
+            self.oldest = (self.acked < last).then_some((last, now));
+        }
+    }
+
     /// Notes that its log is durable up to `zxid`; `last` is the newest proposal.
     pub fn acknowledged(&mut self, zxid: Zxid, last: Zxid, now: Time) {
         self.acked = self.acked.max(zxid);
-        if self.oldest.is_some_and(|(oldest, _)| oldest <= zxid) {
+        if let (Some(lag), Some((oldest, since))) = (self.lag, self.oldest)
+            && oldest <= zxid
+        {
+            self.lag = Some(lag.min(now - since));
             self.oldest = (zxid < last).then_some((last, now));
         }
+    }
+
+    /// Returns a proposal whose acknowledgement takes too long. `limit` is `syncLimit`.
+    pub fn overdue(&self, now: Time, limit: Duration) -> Option<Zxid> {
+        let (zxid, since) = self.oldest?;
+        (now - since > self.lag?.max(limit)).then_some(zxid)
     }
 }

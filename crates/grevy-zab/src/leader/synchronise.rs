@@ -81,7 +81,10 @@ impl Leader {
                 self.send_history(common, now, link, to, &[]);
             }
             Plan::Log { after } => self.order_log(common, link, after),
-            Plan::Snapshot => self.order_snapshot(common, link),
+            Plan::Snapshot => {
+                self.order_snapshot(common, link);
+                self.pin_history(common);
+            }
         }
         self.send_readable(common, now);
     }
@@ -265,7 +268,7 @@ impl Leader {
             zxid: epoch_zxid,
             config: with_lost(members, &common.all_lost()).into(),
         });
-        let relays = self.mode == Mode::Relays;
+        let (relays, last_sent) = (self.mode == Mode::Relays, self.last_sent());
         let Some(progress) = self.links.get_mut(&link) else {
             return;
         };
@@ -277,7 +280,7 @@ impl Leader {
         progress.synced_to = end;
         progress.acked = Zxid(-1);
         if !progress.observer {
-            for entry in common.history.between(end, Zxid(i64::MAX)) {
+            for entry in common.history.between(end, last_sent) {
                 progress.proposed(entry.zxid, now);
                 packets.push(Packet::Proposal {
                     zxid: entry.zxid,

@@ -176,7 +176,7 @@ impl Peer {
     pub fn ping_answered(&mut self, now: Time, link: LinkId) {
         if let Some((serving, common)) = self.serving() {
             serving.heard(common, now, link);
-            serving.ping_answered(common, link);
+            serving.ping_answered(common, now, link);
         }
     }
 

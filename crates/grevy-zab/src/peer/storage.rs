@@ -16,7 +16,7 @@ impl Peer {
         let zxid = zxid.min(self.common.history.last());
         self.common.durable = self.common.durable.max(zxid);
         match &mut self.role {
-            Role::Leading(leader) => leader.log_synced(&mut self.common),
+            Role::Leading(leader) => leader.log_synced(&mut self.common, now),
             Role::Learning(learner) => learner.log_synced(&mut self.common),
             Role::Draining { .. } | Role::Looking(_) => self.try_elect(now),
             Role::Retired => {}

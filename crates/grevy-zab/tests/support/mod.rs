@@ -50,6 +50,8 @@ pub struct Server {
     pub now: Time,
     /// The epochs that were last ordered to be made durable.
     epochs: Epochs,
+    /// The round of the next election that this server wins.
+    round: i64,
     /// The configuration that was last reported.
     pub configured: Option<Arc<EnsembleMembers>>,
 }
@@ -105,6 +107,7 @@ impl Server {
             peer,
             now: Time(0),
             epochs,
+            round: 9,
             configured: None,
         };
         server.outputs();
@@ -165,7 +168,8 @@ impl Server {
         let last = show(self.peer.last());
         let mut said = says(PeerState::Looking, 2, &last);
         said.epoch = i64::from(self.epochs.current.0);
-        said.round = 9;
+        said.round = self.round;
+        self.round += 1;
         for elector in electors {
             let from = ServerId(*elector);
             self.peer.handle_notification(self.now, from, &said);

@@ -7,6 +7,7 @@ use crate::peers::connect;
 use crate::peers::reach::Addresses;
 use crate::peers::secure::Security;
 use grevy_proto::election::Hello;
+use std::fmt;
 use std::io;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -36,8 +37,20 @@ pub(super) async fn dial(context: &Context, addresses: &Addresses) -> io::Result
         })
     };
     let introduced = tokio::time::timeout(settings.hello_timeout, introduce).await;
-    introduced.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
+    introduced.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, Unanswered))?
 }
+
+/// The other server's port is open, but the handshake of TLS or SASL got no answer.
+#[derive(Debug)]
+pub(super) struct Unanswered;
+
+impl fmt::Display for Unanswered {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the handshake timed out; the server may still be loading its data")
+    }
+}
+
+impl std::error::Error for Unanswered {}
 
 /// Reads who calls, within `limit` in all. `None`: the other end only checked whether the port is
 /// open.

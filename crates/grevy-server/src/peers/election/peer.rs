@@ -369,7 +369,11 @@ impl Peer {
                 self.server.0
             );
         }
-        context.events.election_peer(self.server, false);
+        // Empty servers wait for one that loads its data, as they do without a handshake.
+        let cause = error.get_ref();
+        if !cause.is_some_and(|cause| cause.is::<hello::Unanswered>()) {
+            context.events.election_peer(self.server, false);
+        }
     }
 }
 

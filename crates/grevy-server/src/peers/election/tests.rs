@@ -530,3 +530,16 @@ async fn handshakes_that_never_end_hold_up_no_other_server() {
     caller.election.notify(ServerId(2), &vote(1));
     called.hears(Event::Message(3, vote(1))).await;
 }
+
+/// The port of a server that loads its data is open already.
+#[tokio::test]
+async fn a_server_that_answers_no_handshake_is_not_reported_as_gone() {
+    let security = Arc::new(crate::peers::secure::tests::encrypted_for_anybody());
+    let (loading, address) = bind().await;
+    let mut caller = Subject::secured(3, &[(1, address)], Duration::from_millis(20), security);
+    let _first = loading.accept().await.unwrap();
+    let _second = loading.accept().await.unwrap();
+    assert!(caller.events.try_recv().is_err());
+    drop(loading);
+    caller.hears(Event::Peer(1, false)).await;
+}

@@ -147,11 +147,11 @@ impl Out {
         self.queued.saturating_sub(self.limit) / HUGE_PACKETS > self.largest
     }
 
-    /// Restores the usual limit once no snapshot is queued and the queue is within that limit.
+    /// Restores the usual limit once no snapshot is queued, and the queue leaves room for new packets within that limit.
     fn restore_limit(&mut self) {
         let is_snapshot = |piece: &Piece| matches!(piece, Piece::Snapshot(_));
         if self.limit != MAX_QUEUED
-            && self.queued <= MAX_QUEUED
+            && self.queued <= MAX_QUEUED / 2
             && !self.pieces.iter().any(is_snapshot)
         {
             self.limit = MAX_QUEUED;
@@ -349,7 +349,13 @@ impl Link {
                 std::future::pending().await
             }
             Sent::All => self.woken.notified().await,
-            Sent::Some => self.socket.writable().await?,
+            Sent::Some => {
+                self.socket.writable().await?;
+                // A learner is silent until UPTODATE has arrived behind a long queue. Only a reader empties a full socket.
+                if !self.dialled {
+                    self.hear();
+                }
+            }
             Sent::UpTo(zxid) => {
                 self.send_snapshot(store, zxid, max_item).await?;
                 self.out.lock().is_streaming = false;
@@ -468,6 +474,10 @@ mod tests {
         out.restore_limit();
         assert_eq!(out.limit, MAX_BEHIND_SNAPSHOT, "nor is what came meanwhile");
         out.queued = MAX_QUEUED;
+        out.restore_limit();
+        out.queued += 1 << 20;
+        assert!(!out.is_too_long(), "a shrinking queue still gets proposals");
+        out.queued = MAX_QUEUED / 2;
         out.restore_limit();
         assert_eq!(out.limit, MAX_QUEUED);
     }

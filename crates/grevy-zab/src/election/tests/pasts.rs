@@ -190,13 +190,17 @@ fn a_server_that_knows_of_a_history_elects_nobody_without_one() {
 
 /// Server 1 of three, which has a history up to 5 of epoch 1, and perhaps had more.
 fn in_doubt() -> Election {
+    in_doubt_among(members(3))
+}
+
+fn in_doubt_among(members: Memberships) -> Election {
     let candidate = Candidate {
         id: ServerId(1),
         zxid: Zxid(5),
         epoch: 1,
         voter_status: VoterStatus::Abstaining,
     };
-    let mut election = Election::start(at(0), candidate, members(3), 0, CONFIG);
+    let mut election = Election::start(at(0), candidate, members, 0, CONFIG);
     election.know(
         Past {
             run: RUN,
@@ -331,4 +335,14 @@ fn a_restored_server_abstains_once_others_tell_of_a_history() {
     election.know(past_end(Holds::Data, 1, 5), []);
     hear(&mut election, 2, "1.5.1@1", &past_end(Holds::Data, 1, 4));
     assert_eq!(election.voter_status(), VoterStatus::Abstaining);
+}
+
+#[test]
+fn a_server_without_weight_gives_way_to_an_equal_history() {
+    let text = "server.1=s1:1:2\nserver.2=s2:1:2\nserver.3=s3:1:2\ngroup.1=1:2:3\nweight.3=0";
+    let mut election = in_doubt_among(Memberships::new(EnsembleMembers::parse(text).unwrap()));
+    for server in [2, 3] {
+        hear(&mut election, server, "0.-1.-1@1", &remains(1, 5));
+    }
+    assert_eq!(election.proposal(), &vote("1.5.2@1"));
 }

@@ -280,3 +280,83 @@ fn a_server_that_stood_still_before_it_led_does_not_lead() {
         assert_eq!(leads, expected, "{seconds} s");
     }
 }
+
+/// A leader with one proposal each second, which its follower behind link 1 acknowledges at once. Server 3 has taken
+/// over the history, and has yet to get what has gathered meanwhile. `syncLimit` is 5 s.
+struct Backlog {
+    peer: crate::Peer,
+    second: u32,
+}
+
+impl Backlog {
+    const LINK: LinkId = LinkId(3);
+
+    fn new() -> Self {
+        let mut peer = established(1);
+        assert_eq!(answer(&mut peer, Self::LINK, at(1, 7)), Some("DIFF"));
+        let mut backlog = Self { peer, second: 0 };
+        backlog.acknowledge(0);
+        backlog
+    }
+
+    fn now(&self) -> Time {
+        Time(0) + Duration::from_secs(self.second.into())
+    }
+
+    fn acknowledge(&mut self, counter: u32) {
+        let packet = Packet::Ack(at(9, counter));
+        self.peer.handle_packet(self.now(), Self::LINK, packet);
+    }
+
+    /// Lets time pass until `end`. Returns the second in which server 3 was disconnected.
+    fn cut_until(&mut self, end: u32) -> Option<u32> {
+        while self.second < end {
+            self.second += 1;
+            let (now, zxid) = (self.now(), at(9, self.second + 1));
+            self.peer.propose(now, zxid, [].into(), None).unwrap();
+            self.peer.handle_packet(now, LinkId(1), Packet::Ack(zxid));
+            self.peer.handle_timeout(now);
+            let cuts = |output: &Output| matches!(output, Output::Hangup { .. });
+            if outputs(&mut self.peer).iter().any(cuts) {
+                return Some(self.second);
+            }
+        }
+        None
+    }
+}
+
+#[test]
+fn a_learner_that_gains_on_its_backlog_is_kept_until_it_has_caught_up() {
+    let mut backlog = Backlog::new();
+    // UPTODATE arrives behind the backlog. Then each round takes half as long as the one before.
+    for (second, counter) in [(32, 0), (48, 33), (56, 49), (60, 57)] {
+        assert_eq!(backlog.cut_until(second), None);
+        backlog.acknowledge(counter);
+    }
+    assert_eq!(backlog.cut_until(100), Some(66), "syncLimit holds again");
+}
+
+#[test]
+fn a_learner_that_loses_ground_behind_its_backlog_is_disconnected() {
+    let mut backlog = Backlog::new();
+    assert_eq!(backlog.cut_until(20), None);
+    backlog.acknowledge(0);
+    assert_eq!(backlog.cut_until(100), Some(41));
+}
+
+#[test]
+fn a_snapshot_that_no_learner_waits_for_keeps_no_transactions_in_memory() {
+    let mut peer = established(0);
+    assert_eq!(answer(&mut peer, LinkId(3), Zxid::ZERO), Some("SNAP"));
+    peer.snapshot_started(at(1, 7));
+    peer.link_lost(Time(0), LinkId(3));
+    let now = Time(0) + Duration::from_secs(1);
+    peer.handle_timeout(now);
+    for zxid in (1..=1000).map(|counter| at(9, counter)) {
+        peer.propose(now, zxid, [].into(), None).unwrap();
+        peer.handle_packet(now, LinkId(1), Packet::Ack(zxid));
+        peer.log_synced(now, zxid);
+    }
+    outputs(&mut peer);
+    assert_ne!(answer(&mut peer, LinkId(4), at(9, 1)), Some("DIFF"));
+}
