@@ -77,6 +77,12 @@ impl Node {
         self.count_towards_snapshot(tree);
     }
 
+    /// Counts the transactions that the start has replayed from the log towards the next snapshot. Otherwise a server that
+    /// restarts often would never take one.
+    pub fn count_replayed(&mut self, txns: u64) {
+        self.txns_until_snapshot = self.txns_until_snapshot.saturating_sub(txns);
+    }
+
     /// Whether a snapshot for learners can begin.
     pub(crate) fn owes_snapshot(&self) -> bool {
         self.snapshot_for_learners == ForLearners::Wanted && !self.snapshot_running

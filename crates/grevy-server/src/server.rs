@@ -110,7 +110,7 @@ impl Server {
         let node_config = node_config(&config, ensemble.is_some(), gate.clone())?;
         let tree_config = recovered.tree.config().clone();
         let files = recovered.files;
-        let (node, peers, orders) = match &ensemble {
+        let (mut node, peers, orders) = match &ensemble {
             None => {
                 let node = Node::standalone(node_config.clone(), &recovered.tree, clock.now());
                 (node, None, None)
@@ -132,6 +132,7 @@ impl Server {
                 (node, Some(peers), Some(orders))
             }
         };
+        node.count_replayed(recovered.startup.log_entries);
         left_flags::look(&node_config, &recovered.tree);
         let client_address = ensemble.as_ref().and_then(EnsembleSetup::client_address);
         let client_port = ClientPort::new(config.clients.listen.clone(), client_address);

@@ -64,6 +64,13 @@ pub(crate) fn free_name(disk: &dyn Disk, dir: &Path, name: &str) -> Result<Strin
 
 /// Returns `first`, or `first` with a number behind it if there is such a file in `dir`.
 pub(crate) fn unused(disk: &dyn Disk, dir: &Path, first: String) -> Result<String, DiskError> {
+    // Listing the directory for each of many files would take the square of their number.
+    if disk
+        .open(&dir.join(&first), OpenMode::Read)
+        .is_err_and(|error| error.is_not_found())
+    {
+        return Ok(first);
+    }
     let names = disk.list(dir)?;
     let mut free = first.clone();
     let mut number = 1;
@@ -79,13 +86,24 @@ pub(crate) fn unused(disk: &dyn Disk, dir: &Path, first: String) -> Result<Strin
 pub(crate) fn merge(disk: &dyn Disk, dir: &Path) -> Result<usize, DiskError> {
     let mut names = disk.list(dir)?;
     names.retain(|name| is_apart(name));
-    names.sort_unstable();
+    names.sort_unstable_by(|a, b| (old_name(a), a).cmp(&(old_name(b), b)));
+    let mut merged = 0;
+    for namesakes in names.chunk_by(|a, b| old_name(a) == old_name(b)) {
+        merged += remove_twins(disk, dir, namesakes.to_vec())?;
+    }
+    if merged > 0 {
+        disk.sync_dir(dir)?;
+    }
+    Ok(merged)
+}
+
+/// Deletes those of the files whose whole content is also in another of them. Returns their number.
+fn remove_twins(disk: &dyn Disk, dir: &Path, mut names: Vec<String>) -> Result<usize, DiskError> {
     let mut merged = 0;
     let mut at = 0;
     while let Some(name) = names.get(at) {
-        let same_name = |other: &&String| *other != name && old_name(other) == old_name(name);
         let mut is_twin = false;
-        for other in names.iter().filter(same_name) {
+        for other in names.iter().filter(|other| *other != name) {
             is_twin |= has_all_of(disk, &dir.join(other), &dir.join(name))?;
         }
         if is_twin {
@@ -95,9 +113,6 @@ pub(crate) fn merge(disk: &dyn Disk, dir: &Path) -> Result<usize, DiskError> {
         } else {
             at += 1;
         }
-    }
-    if merged > 0 {
-        disk.sync_dir(dir)?;
     }
     Ok(merged)
 }

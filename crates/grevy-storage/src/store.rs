@@ -9,8 +9,8 @@ use crate::purge::{self, Order, Purged, ReadBack, Spared};
 use crate::readers::Readers;
 use crate::recovery::{self, Note, Recover, Recovered, Recovery, RecoveryError, Rejected};
 use crate::snapshot::{
-    self, BodyParser, Candidate, Compression, Fed, Growth, SealedSnapshot, SnapshotError,
-    SnapshotFile, SnapshotWriter,
+    self, BodyParser, Compression, Fed, Growth, SealedSnapshot, SnapshotError, SnapshotFile,
+    SnapshotWriter,
 };
 use crate::{apart, incomplete, inherited, waived};
 use grevy_proto::{Epoch, Zxid};
@@ -374,7 +374,12 @@ impl Store {
         max_bytes: u64,
     ) -> Result<Option<Entries>, DiskError> {
         let _reading = self.readers.begin(after);
-        let range = self.range(after, until, max_bytes)?;
+        let range = log::Range {
+            after,
+            until,
+            snapshots: &self.snapshot_zxids()?,
+            max_bytes,
+        };
         let max_entry = self.options.log.max_entry;
         log::read_range(&*self.disk, &self.dirs.logs(), max_entry, range)
     }
@@ -390,19 +395,19 @@ impl Store {
         max_bytes: u64,
     ) -> Result<Option<Part>, DiskError> {
         let _reading = self.readers.begin(after);
-        let range = self.range(after, until, max_bytes)?;
+        let range = log::Range {
+            after,
+            until,
+            snapshots: &self.snapshot_zxids()?,
+            max_bytes,
+        };
         log::copy_range(&*self.disk, &self.dirs.logs(), range)
     }
 
-    fn range(&self, after: Zxid, until: Zxid, max_bytes: u64) -> Result<log::Range, DiskError> {
-        let names = self.disk.list(&self.dirs.snapshots())?;
-        let is_there = |candidate: &Candidate| candidate.named && candidate.zxid == after;
-        Ok(log::Range {
-            after,
-            until,
-            anchored: snapshot::candidates(&names).iter().any(is_there),
-            max_bytes,
-        })
+    fn snapshot_zxids(&self) -> Result<Vec<Zxid>, DiskError> {
+        let found = snapshot::candidates(&self.disk.list(&self.dirs.snapshots())?);
+        let named = found.into_iter().filter(|candidate| candidate.named);
+        Ok(named.map(|candidate| candidate.zxid).collect())
     }
 
     /// Calls `visit` with the transactions from `from` on, up to `until`, each following the one before.
@@ -415,7 +420,8 @@ impl Store {
         visit: &mut dyn FnMut(Zxid, &[u8]) -> bool,
     ) -> Result<(), DiskError> {
         let _reading = self.readers.begin(from);
-        log::visit_range(&*self.disk, &self.dirs.logs(), from, until, visit)
+        let (logs, snapshots) = (self.dirs.logs(), self.snapshot_zxids()?);
+        log::visit_range(&*self.disk, &logs, from, until, &snapshots, visit)
     }
 
     /// Removes the `initialize` files, so that the server cannot begin a second time. Must be
@@ -501,6 +507,8 @@ impl Store {
             // Until the log is gone, another history seems to go on from the snapshot.
             epochs.mark_incomplete()?;
         }
+        // A purge would take a snapshot below this server's own for superseded.
+        let _no_purge = (zxid < log.last_zxid()).then(|| self.exclude_purges());
         let file = sealed.install()?;
         self.rebase(log, zxid, kept, replaced)?;
         Ok(file)
@@ -532,14 +540,23 @@ impl Store {
         replaced: Replaced,
     ) -> Result<(), LogError> {
         let keep_until = self.keep_until(replaced)?;
+        let last = log.last_zxid();
         let is_installed = |name| matches!(name, Name::Snapshot(at, _) if at == zxid);
-        self.retire_snapshots(log.last_zxid(), keep_until, |name, _| !is_installed(name))?;
+        let retire = |until: Zxid| {
+            self.retire_snapshots(last, keep_until, |name, holds| {
+                !is_installed(name) && holds.is_none_or(|at| at <= until)
+            })
+        };
         let kept: Vec<(Zxid, &[u8])> = kept.into_iter().collect();
         let end = kept.last().map_or(zxid, |(last, _)| *last);
         if end > zxid && log.leads(zxid, end)? {
+            retire(Zxid(i64::MAX))?;
             return log.end_at(end, keep_until);
         }
+        // Later snapshots go after the log. Its oldest file may have no other snapshot to start from.
+        retire(zxid)?;
         log.begin_at(zxid, keep_until)?;
+        retire(Zxid(i64::MAX))?;
         // Those in `kept` were reported as written, but the files lack them.
         for (zxid, entry) in kept {
             log.append(zxid, entry)?;
@@ -580,6 +597,14 @@ impl Store {
         );
         self.urgent_purges.fetch_sub(urgent, Ordering::Relaxed);
         purged
+    }
+
+    /// Hurries a purge that is under way, and keeps others from starting until the guard is dropped.
+    fn exclude_purges(&self) -> MutexGuard<'_, ReadBack> {
+        self.urgent_purges.fetch_add(1, Ordering::Relaxed);
+        let guard = self.read_back();
+        self.urgent_purges.fetch_sub(1, Ordering::Relaxed);
+        guard
     }
 
     fn read_back(&self) -> MutexGuard<'_, ReadBack> {

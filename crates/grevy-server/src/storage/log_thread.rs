@@ -116,6 +116,11 @@ fn commit_patiently(shared: &Shared, log: &mut Log) -> Result<(), LogError> {
             Err(LogError::Disk(error))
                 if error.is_full() && purging::make_room(&shared.config.storage, purge) => {}
             Err(LogError::Disk(error)) if copies::make_room(&**disk, dirs, &error) => {}
+            Err(error) if error.is_full() => {
+                // A part of a large write may have taken the room that the restart needs. The first error tells more.
+                let _ = log.abandon_pending();
+                return Err(error);
+            }
             done => return done.map(drop),
         }
     }

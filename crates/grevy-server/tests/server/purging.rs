@@ -34,3 +34,19 @@ fn purging_keeps_pace_with_snapshots() {
     }
     assert_eq!(count("snapshot."), 3);
 }
+
+#[test]
+fn a_server_that_restarts_often_takes_snapshots_all_the_same() {
+    let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join("server-restarts-often/zoo.cfg");
+    let mut server = TestServer::new("restarts-often", "snapCount=100\n");
+    for round in 0..4 {
+        let mut client = Client::connect(server.address);
+        client.create_all("", (0..30).map(|number| format!("n{round}-{number}")));
+        drop((client, server));
+        server = TestServer::start(&file);
+    }
+    Client::connect(server.address).create("/last", b"", 0);
+    let newest = || server.parts.storage.snapshots.outcome().newest;
+    let has_data = || newest().is_some_and(|newest| newest.zxid.0 > 0);
+    server.wait_until(has_data, "a snapshot is written");
+}

@@ -3,30 +3,37 @@
 use super::reader::Ending;
 use super::writer::follows;
 use crate::disk::{Disk, DiskError};
-use crate::mark::{self, End, MarkFound};
+use crate::mark::{self, MarkFound};
 use grevy_proto::Zxid;
 use std::path::Path;
 
 /// The transactions read so far. A new epoch may follow any transaction, so its zxid does not show that
-/// the old epoch had more of them. The ends of the files do.
+/// the old epoch had more of them. The ends of the files do, and so do snapshots.
 pub(super) struct Chain {
     last: Zxid,
-    /// The known ends of files, by the mark.
-    ends: Vec<End>,
+    /// Transactions that the history is known to have: the ends of files, by the mark, and those of snapshots.
+    known: Vec<Zxid>,
     /// Whether a file ended in damage since the last transaction.
     is_torn: bool,
 }
 
 impl Chain {
-    /// Begins behind `last`.
-    pub(super) fn new(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Self, DiskError> {
+    /// Begins behind `last`. A leader's snapshot is in place before the log is removed, so a crash may leave a hole
+    /// that only one of the `snapshots` shows.
+    pub(super) fn new(
+        disk: &dyn Disk,
+        dir: &Path,
+        last: Zxid,
+        snapshots: &[Zxid],
+    ) -> Result<Self, DiskError> {
         let ends = match mark::read(disk, dir)? {
             MarkFound::Whole(_, ends) => ends,
             MarkFound::Missing | MarkFound::Damaged => Vec::new(),
         };
+        let ends = ends.iter().map(|end| end.zxid);
         Ok(Self {
             last,
-            ends,
+            known: ends.chain(snapshots.iter().copied()).collect(),
             is_torn: false,
         })
     }
@@ -44,8 +51,8 @@ impl Chain {
     /// Takes the next transaction. Returns whether none is missing before it.
     pub(super) fn goes_on_with(&mut self, next: Zxid) -> bool {
         let counts_on = self.last.0.checked_add(1) == Some(next.0);
-        let is_between = |end: &End| self.last < end.zxid && end.zxid < next;
-        let is_whole = || !self.is_torn && !self.ends.iter().any(is_between);
+        let is_between = |known: &Zxid| self.last < *known && *known < next;
+        let is_whole = || !self.is_torn && !self.known.iter().any(is_between);
         let goes_on = follows(self.last, next) && (counts_on || is_whole());
         self.last = next;
         self.is_torn = false;

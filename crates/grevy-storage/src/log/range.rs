@@ -15,14 +15,13 @@ pub type Entries = Vec<(Zxid, Arc<[u8]>)>;
 
 /// The transactions to read.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Range {
+pub(crate) struct Range<'a> {
     /// The transaction before the first one to read.
     pub(crate) after: Zxid,
     /// The last one to read.
     pub(crate) until: Zxid,
-    /// Whether the history here is known to contain `after`, for example because there is a
-    /// snapshot at it.
-    pub(crate) anchored: bool,
+    /// The transactions at which there are snapshots.
+    pub(crate) snapshots: &'a [Zxid],
     /// Most bytes that all entries may have together.
     pub(crate) max_bytes: u64,
 }
@@ -33,7 +32,7 @@ pub(crate) fn read(
     disk: &dyn Disk,
     dir: &Path,
     max_entry: usize,
-    range: Range,
+    range: Range<'_>,
 ) -> Result<Option<Entries>, DiskError> {
     let mut bytes = 0;
     let mut entries = Entries::new();
@@ -61,17 +60,28 @@ pub struct Part {
 
 /// Copies the transactions of a range, as many as fit into its limit, and at least one if there is
 /// any. `None` if the files in `dir` do not show that each follows the one before.
-pub(crate) fn copy(disk: &dyn Disk, dir: &Path, range: Range) -> Result<Option<Part>, DiskError> {
+pub(crate) fn copy(
+    disk: &dyn Disk,
+    dir: &Path,
+    range: Range<'_>,
+) -> Result<Option<Part>, DiskError> {
     let mut part = Part {
         log: header::log_header().to_vec(),
         last: range.after,
         time: None,
     };
     if range.after == range.until {
-        visit(disk, dir, range.after, range.after, &mut |zxid, entry| {
-            part.time = record::time(entry).filter(|_| zxid == range.after);
-            false
-        })?;
+        visit(
+            disk,
+            dir,
+            range.after,
+            range.after,
+            &[],
+            &mut |zxid, entry| {
+                part.time = record::time(entry).filter(|_| zxid == range.after);
+                false
+            },
+        )?;
         return Ok(Some(part));
     }
     let walked = walk(disk, dir, range, &mut |zxid, entry| {
@@ -101,7 +111,7 @@ enum Walked {
 fn walk(
     disk: &dyn Disk,
     dir: &Path,
-    range: Range,
+    range: Range<'_>,
     visit: &mut dyn FnMut(Zxid, &[u8]) -> bool,
 ) -> Result<Walked, DiskError> {
     match try_walk(disk, dir, range, visit) {
@@ -114,14 +124,14 @@ fn walk(
 fn try_walk(
     disk: &dyn Disk,
     dir: &Path,
-    range: Range,
+    range: Range<'_>,
     visit: &mut dyn FnMut(Zxid, &[u8]) -> bool,
 ) -> Result<Walked, DiskError> {
     let Range { after, until, .. } = range;
     let files = files(disk, dir)?;
     let start = files.iter().rposition(|&file| file <= after).unwrap_or(0);
-    let mut anchored = range.anchored || after == Zxid::ZERO;
-    let mut chain = Chain::new(disk, dir, after)?;
+    let mut anchored = range.snapshots.contains(&after) || after == Zxid::ZERO;
+    let mut chain = Chain::new(disk, dir, after, range.snapshots)?;
     for &file in files.get(start..).unwrap_or_default() {
         let mut reader = LogReader::open(disk, &dir.join(names::log(file)))?;
         loop {
@@ -163,9 +173,10 @@ pub(crate) fn visit(
     dir: &Path,
     from: Zxid,
     until: Zxid,
+    snapshots: &[Zxid],
     visit: &mut dyn FnMut(Zxid, &[u8]) -> bool,
 ) -> Result<(), DiskError> {
-    match try_visit(disk, dir, from, until, visit) {
+    match try_visit(disk, dir, from, until, snapshots, visit) {
         // The file was purged meanwhile, or may not be read.
         Err(error) if error.is_out_of_reach() => Ok(()),
         other => other,
@@ -177,11 +188,12 @@ fn try_visit(
     dir: &Path,
     from: Zxid,
     until: Zxid,
+    snapshots: &[Zxid],
     visit: &mut dyn FnMut(Zxid, &[u8]) -> bool,
 ) -> Result<(), DiskError> {
     let files = files(disk, dir)?;
     let start = files.iter().rposition(|&file| file <= from).unwrap_or(0);
-    let mut chain = Chain::new(disk, dir, from)?;
+    let mut chain = Chain::new(disk, dir, from, snapshots)?;
     let mut has_begun = false;
     for &file in files.get(start..).unwrap_or_default() {
         let mut reader = LogReader::open(disk, &dir.join(names::log(file)))?;

@@ -289,6 +289,14 @@ impl Log {
         self.sticky(done)
     }
 
+    /// Gives up the pending records after the disk had no room for them, and frees the room that a part of them has taken.
+    pub fn abandon_pending(&mut self) -> Result<(), LogError> {
+        self.check()?;
+        self.discard_pending();
+        let done = self.active.as_mut().map_or(Ok(()), Active::cut);
+        self.sticky(done)
+    }
+
     /// Commits pending records, and has the next transaction begin a new file. Called before a
     /// snapshot, so that older files can be purged with older snapshots.
     pub fn roll(&mut self) -> Result<(), LogError> {

@@ -446,7 +446,8 @@ impl Recovery<'_> {
         // later.
         let first = ends.first().or(newest.as_ref()).map(|end| end.file);
         let older = survey.ends.iter().filter(|end| {
-            survey.logs.contains(&end.file) && first.is_none_or(|first| end.file < first)
+            survey.logs.binary_search(&end.file).is_ok()
+                && first.is_none_or(|first| end.file < first)
         });
         let mut all: Vec<End> = older.copied().collect();
         all.extend(ends);

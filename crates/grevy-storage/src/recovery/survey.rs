@@ -13,6 +13,7 @@ use crate::snapshot::{self, Candidate, Compression};
 use crate::store::{OpenOptions, list_or_nothing};
 use crate::{incomplete, inherited};
 use grevy_proto::Zxid;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -213,14 +214,14 @@ impl Recovery<'_> {
     /// Takes out logs that do not begin as their names say, unless the mark lists them. Their content
     /// decides whether they count.
     fn find_strays(&self, survey: &mut Survey) -> Result<(), DiskError> {
-        let known = |file: Zxid| {
-            let marked = survey.mark.and_then(|mark| mark.file) == Some(file);
-            marked || survey.ends.iter().any(|end| end.file == file)
-        };
+        let ended = survey.ends.iter().map(|end| end.file);
+        let known: BTreeSet<Zxid> = ended
+            .chain(survey.mark.and_then(|mark| mark.file))
+            .collect();
         let mut misnamed = Vec::new();
         let mut out_of_reach = Vec::new();
         for &file in &survey.logs {
-            if known(file) {
+            if known.contains(&file) {
                 continue;
             }
             match log::is_named_right(&**self.disk, self.logs, file) {

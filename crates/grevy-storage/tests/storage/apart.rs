@@ -154,6 +154,67 @@ fn two_histories_never_pass_for_one_after_a_power_cut() {
     }
 }
 
+/// Has a member whose log is purged install a snapshot at `at`. Cuts the power at each step of that, and hands the restarted
+/// member to `check`.
+fn interrupt_installation(at: Zxid, replaced: Replaced, check: impl Fn(u64, Opened)) {
+    for step in 0.. {
+        let (disk, mut opened) = taken_over(member());
+        for counter in 3..=6 {
+            opened.log.roll().unwrap();
+            append(&mut opened.log, [z(3, counter)]);
+            opened.log.commit().unwrap();
+            snapshot(&opened.store, z(3, counter)).unwrap();
+        }
+        opened.store.purge(3).unwrap();
+        assert_eq!(disk.content(path("log.300000001")), None);
+        let mut writer = opened.store.receive_snapshot(at, Compression::None, 1);
+        writer.as_mut().unwrap().write(&body(at)).unwrap();
+        let sealed = writer.unwrap().seal(Trailers::None).unwrap();
+        disk.crash_at(disk.ops() + step);
+        if replace(&mut opened, sealed, at, replaced).is_ok() {
+            return;
+        }
+        drop(opened);
+        disk.crash(step);
+        let (opened, _) = open_with(&disk, member()).unwrap_or_else(|e| panic!("{step}: {e}"));
+        check(step, opened);
+    }
+}
+
+#[test]
+fn a_member_starts_after_a_power_cut_while_it_installs_an_earlier_snapshot() {
+    interrupt_installation(z(1, 5), Replaced::Deleted, |step, opened| {
+        let is_unchanged = opened.log.last_zxid() == z(3, 6);
+        assert!(is_unchanged || opened.recovered.is_incomplete, "{step}");
+    });
+}
+
+/// The log lacks what the snapshot has brought. The zxid of a new epoch does not show that.
+#[test]
+fn a_log_from_before_an_interrupted_installation_does_not_lead_into_the_next_epoch() {
+    let at = z(3, 200);
+    interrupt_installation(at, Replaced::Included, |step, mut opened| {
+        if opened.log.last_zxid() != at {
+            return;
+        }
+        let (after, next) = (z(3, 5), z(4, 1));
+        append(&mut opened.log, [next]);
+        opened.log.commit().unwrap();
+        let store = &opened.store;
+        let read = store.read_log(after, next, u64::MAX).unwrap();
+        assert_eq!(read, None, "{step}");
+        let copied = store.copy_log(after, next, u64::MAX).unwrap();
+        assert!(copied.is_none(), "{step}");
+        let mut seen = Vec::new();
+        let mut see = |zxid, _: &[u8]| {
+            seen.push(zxid);
+            true
+        };
+        store.visit_log(after, next, &mut see).unwrap();
+        assert!(seen.len() == 1 || !seen.contains(&next), "{step}");
+    });
+}
+
 /// Installs a snapshot at `zxid` as a server does that has received it, on a disk with room for a few
 /// bytes.
 fn install_without_room(disk: &MemDisk, opened: &mut Opened, zxid: Zxid) {

@@ -147,3 +147,24 @@ fn a_disk_without_room_for_another_snapshot_keeps_one_less() {
     let counts = [false, true, true, true, false].map(left);
     assert_eq!(counts, [3, 2, 1, 1, 1]);
 }
+
+#[test]
+fn records_that_are_given_up_leave_their_room_to_the_next_start() {
+    for (before, rolled) in [(0, false), (5, false), (5, true)] {
+        let (disk, mut opened) = begun();
+        append(&mut opened.log, (1..=before).map(|n| z(0, n)));
+        opened.log.commit().unwrap();
+        if rolled {
+            opened.log.roll().unwrap();
+        }
+        let at_first = used(&disk);
+        disk.set_capacity(Some(at_first + 100_000));
+        append(&mut opened.log, (1..=5000).map(|n| z(0, before + n)));
+        assert!(opened.log.commit().unwrap_err().is_full());
+        assert!(used(&disk) > at_first + 90_000, "a part was written");
+        opened.log.abandon_pending().unwrap();
+        assert!(used(&disk) < at_first + 10_000, "{before} {rolled}");
+        drop(opened);
+        assert_eq!(look(&disk).unwrap().1.txns.len(), before as usize);
+    }
+}

@@ -9,7 +9,7 @@ use grevy_storage::snapshot::Fed;
 use grevy_storage::{Recover, Rejected};
 use grevy_tree::loader::{Batch, BodyDecoder, Builder, Decoded};
 use grevy_tree::{LoadError, Replay, Tree, TreeConfig};
-use grevy_zab::LogEntry;
+use grevy_zab::{LogEntry, MAX_HISTORY_BYTES};
 use heap::Heap;
 use std::collections::VecDeque;
 use std::io;
@@ -23,6 +23,8 @@ const AHEAD: usize = 32;
 const MOST_TXNS: usize = 256;
 /// Bytes of transactions that fill a batch.
 const FULL: usize = 1 << 18;
+/// Bytes of a batch from which on the reader waits until it is built.
+const HUGE: usize = 16 * FULL;
 
 /// Settings for building the tree.
 pub(super) struct Plan {
@@ -173,6 +175,8 @@ struct Reading {
     plan: Plan,
     work: SyncSender<Work>,
     back: Receiver<Used>,
+    /// Number of pieces of work that have not come back.
+    under_way: usize,
     part: Part,
     batch: Batch,
     txns: Vec<TxnEntry<'static>>,
@@ -180,6 +184,8 @@ struct Reading {
     txns_len: usize,
     loaded: Option<Instant>,
     recent: VecDeque<LogEntry>,
+    /// Size of `recent` in bytes.
+    recent_len: usize,
     spare_batches: Vec<Batch>,
     spare_txns: Vec<Vec<TxnEntry<'static>>>,
 }
@@ -197,12 +203,14 @@ impl Reading {
             plan,
             work,
             back,
+            under_way: 0,
             part: Part::Begin,
             batch: Batch::default(),
             txns: Vec::new(),
             txns_len: 0,
             loaded: None,
             recent: VecDeque::new(),
+            recent_len: 0,
             spare_batches: Vec::new(),
             spare_txns: Vec::new(),
         }
@@ -217,9 +225,18 @@ impl Reading {
         // The builder stops before the reader only if it panics, and then its thread passes that
         // on.
         let _ = self.work.send(work);
-        for used in self.back.try_iter() {
-            self.spare_batches.extend(used.batch);
-            self.spare_txns.extend(used.txns);
+        self.under_way += 1;
+        while let Ok(used) = self.back.try_recv() {
+            self.take_back(used);
+        }
+    }
+
+    fn take_back(&mut self, used: Used) {
+        self.under_way -= 1;
+        self.spare_batches.extend(used.batch);
+        if let Some(mut txns) = used.txns {
+            txns.clear();
+            self.spare_txns.push(txns);
         }
     }
 
@@ -233,22 +250,31 @@ impl Reading {
         if self.txns.is_empty() {
             return;
         }
-        let mut next = self.spare_txns.pop().unwrap_or_default();
-        next.clear();
-        self.txns_len = 0;
+        let next = self.spare_txns.pop().unwrap_or_default();
+        let is_huge = std::mem::take(&mut self.txns_len) >= HUGE;
         let txns = std::mem::replace(&mut self.txns, next);
         self.send(Work::Txns(txns));
+        while is_huge
+            && self.under_way > 0
+            && let Ok(used) = self.back.recv()
+        {
+            self.take_back(used);
+        }
     }
 
-    /// Keeps a transaction for learners.
+    /// Keeps a transaction for learners, within the limits of the history.
     fn remember(&mut self, zxid: Zxid, entry: &[u8]) {
-        if self.plan.keep > 0 {
-            if self.recent.len() == self.plan.keep {
-                self.recent.pop_front();
-            }
-            let bytes = entry.into();
-            self.recent.push_back(LogEntry { zxid, bytes });
+        if self.plan.keep == 0 {
+            return;
         }
+        self.recent_len += entry.len();
+        while (self.recent.len() == self.plan.keep || self.recent_len > MAX_HISTORY_BYTES)
+            && let Some(oldest) = self.recent.pop_front()
+        {
+            self.recent_len -= oldest.bytes.len();
+        }
+        let bytes = entry.into();
+        self.recent.push_back(LogEntry { zxid, bytes });
     }
 }
 
@@ -262,6 +288,7 @@ impl Recover for Reading {
         self.txns.clear();
         self.txns_len = 0;
         self.recent.clear();
+        self.recent_len = 0;
         let snapshot;
         (self.part, snapshot) = match zxid {
             Some(zxid) => {

@@ -213,3 +213,21 @@ fn a_snapshot_that_is_not_read_to_its_end_is_forgotten() {
     assert!(refused.iter().all(Result::is_err), "{refused:?}");
     assert_same(&built, &tree(3));
 }
+
+#[test]
+fn large_transactions_are_kept_only_as_far_as_the_history_has_room() {
+    let ((), built) = build(plan(500), |visitor| {
+        visitor.begin(None);
+        for zxid in 1..=5 {
+            let mut entry = entry(zxid);
+            if let Txn::Create(create) = &mut entry.txn {
+                create.data = Some(vec![0; MAX_HISTORY_BYTES / 3].into());
+            }
+            visitor.txn(Zxid(zxid), &entry.to_bytes()).unwrap();
+        }
+    })
+    .unwrap();
+    let recent: Vec<i64> = built.recent.iter().map(|entry| entry.zxid.0).collect();
+    assert_eq!(recent, [4, 5]);
+    assert_eq!(built.tree.unwrap().0.last_zxid(), Zxid(5));
+}
