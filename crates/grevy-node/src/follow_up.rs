@@ -10,7 +10,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use grevy_proto::txn::{self, TxnEntry, TxnHeader};
-use grevy_proto::{Decode, OpCode, Zxid, restore};
+use grevy_proto::{Decode, ErrorCode, OpCode, Zxid, restore};
 use grevy_zab::{LogEntry, Output as PeerOutput, Written};
 
 impl Node {
@@ -66,6 +66,7 @@ impl Node {
     fn start_over(&mut self, now: Now, zxid: Zxid, kept: &[LogEntry]) {
         self.queue.clear();
         self.queued = zxid;
+        self.revalidations.forget_homes();
         self.drop_clients();
         // These entries were decodable when they were first accepted.
         for LogEntry { zxid, bytes } in kept {
@@ -153,15 +154,25 @@ impl Node {
     fn take_back(&mut self, to: Zxid) {
         self.queued = self.queued.min(to);
         let queue = core::mem::take(&mut self.queue);
+        let mut is_behind = false;
         self.queue = queue
             .into_iter()
             .filter_map(|queued| match queued {
                 Queued::Txn { header, origin, .. } if header.zxid > to => {
+                    is_behind = true;
                     // Its client is told when its turn comes.
                     let (client, _) = origin?;
                     let session = header.session;
                     Some(Queued::Lost { session, client })
                 }
+                // The refusal may rest on a transaction that is taken back.
+                Queued::Refused {
+                    client,
+                    code: ErrorCode::NoAuth | ErrorCode::SessionExpired,
+                } if is_behind => Some(Queued::Refused {
+                    client,
+                    code: ErrorCode::ConnectionLoss,
+                }),
                 other => Some(other),
             })
             .collect();

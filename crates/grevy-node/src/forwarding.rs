@@ -33,6 +33,8 @@ pub(crate) struct Waiting {
     pub kind: Kind,
     /// First zxid of the epoch in which it was sent to the present or last leader.
     pub sent: Option<Zxid>,
+    /// Whether it has outlasted a connection to the leader. Its session may have moved meanwhile.
+    pub was_kept: bool,
     /// The number under which it was last sent, if it is a sync.
     number: u64,
 }
@@ -62,6 +64,7 @@ impl Waiting {
             request,
             kind,
             sent: None,
+            was_kept: false,
             number: 0,
         }
     }

@@ -36,7 +36,9 @@ impl Node {
         }
         // A refusal names no znode, and the session may have moved while this server had no leader.
         // Its owner does not matter if the waiting write would have failed in the same way.
-        let was_away = self.service != Service::Open || waiting.sent != Some(self.peer.reached());
+        let was_away = waiting.was_kept
+            || self.service != Service::Open
+            || waiting.sent != Some(self.peer.reached());
         if was_away && header.cxid != Xid(0) && refusal(txn).is_some() {
             let skips_writes = before.iter().any(|it| matches!(it.kind, Kind::Write));
             if skips_writes || !self.fails_alike(&waiting.request, header, txn, tree) {

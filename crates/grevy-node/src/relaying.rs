@@ -50,14 +50,19 @@ struct SessionCheck {
 }
 
 impl Revalidations {
-    pub fn clear(&mut self) {
+    /// Forgets what belongs to the connections with the leader and the observers. The same leader may come back, and
+    /// still knows that the sessions are behind this server.
+    pub fn forget_links(&mut self) {
         self.asked.clear();
-        self.homes.clear();
-        self.dropped.clear();
         self.reports.clear();
     }
 
-    /// Forgets a session that has ended.
+    /// Forgets where the sessions came in.
+    pub fn forget_homes(&mut self) {
+        self.homes.clear();
+        self.dropped.clear();
+    }
+
     pub fn forget(&mut self, session: SessionId) {
         self.homes.remove(&session);
         self.dropped.remove(&session);

@@ -18,12 +18,15 @@ impl Node {
     /// Submits the requests again that have waited for this leader, as far as their connections go on.
     pub(crate) fn submit_all_again(&mut self, now: Now, tree: &Tree, clients: &impl Clients) {
         let proposed = Proposed::of(&self.queue);
-        for waiting in self.forwarding.take_all() {
+        for mut waiting in self.forwarding.take_all() {
             if clients.with(waiting.client, |c| c.closing().is_some()) != Some(false) {
                 continue;
             }
             match proposed.has_outcome_of(&waiting) {
-                true => self.forwarding.push(waiting),
+                true => {
+                    waiting.was_kept = true;
+                    self.forwarding.push(waiting);
+                }
                 false => self.submit_again(now, tree, clients, waiting),
             }
         }

@@ -30,6 +30,9 @@ impl Node {
     pub(crate) fn became(&mut self, now: Now, part: &Part) {
         self.note_part(now.time, part);
         if part.serves() {
+            if self.served_in != Some(self.peer.epoch()) {
+                self.revalidations.forget_homes();
+            }
             self.starting = true;
             return;
         }
@@ -47,7 +50,7 @@ impl Node {
     /// Forgets everything that was asked of the last leader, or of this one.
     fn lose_leader(&mut self) {
         self.answered_syncs.clear();
-        self.revalidations.clear();
+        self.revalidations.forget_links();
         self.turns = Turns::default();
         self.pace = Pace::default();
         self.snapshot_for_learners = ForLearners::No;
@@ -88,6 +91,7 @@ impl Node {
             let text = alloc::string::ToString::to_string(members);
             tree.set_config(text.as_bytes(), Zxid(members.version), now.wall_ms);
         }
+        self.rewind_reports();
         let upgrading = self.upgrading(tree);
         let open = timeouts(tree).chain(upgrading);
         let gone = self.clock.restart(open, now.time);
@@ -96,16 +100,6 @@ impl Node {
             clients.with(client, |c| c.close(reason));
         }
         self.pending.clear();
-        // The first report to a new leader names all sessions of this server. The leader keeps them if a later report is late.
-        let epoch = self.peer.epoch();
-        let is_new = self.served_in.replace(epoch) != Some(epoch);
-        // The last report to the same leader may have been lost with the connection.
-        let tick = u64::try_from(self.config.tick.as_micros()).unwrap_or(u64::MAX);
-        self.reported = Time(if is_new {
-            0
-        } else {
-            self.reported.0.saturating_sub(tick)
-        });
         self.open_service();
         // Waiting requests come after this transaction, or sequential znodes get old numbers again.
         if self.decides_writes()
@@ -121,6 +115,23 @@ impl Node {
         self.restart_local(now, tree, clients);
         self.resume_again(now, clients);
         self.follow_up(now);
+    }
+
+    /// Decides from when on the next report names sessions, as the service begins.
+    fn rewind_reports(&mut self) {
+        // The first report to a new leader names all sessions of this server. The leader keeps them if a later report is late.
+        let epoch = self.peer.epoch();
+        let is_new = self.served_in.replace(epoch) != Some(epoch);
+        // The last report to the same leader may have been lost with the connection.
+        let tick = u64::try_from(self.config.tick.as_micros()).unwrap_or(u64::MAX);
+        self.reported = Time(if is_new {
+            0
+        } else {
+            self.reported.0.saturating_sub(tick)
+        });
+        if !is_new && !self.peer.leads() {
+            self.also_heard.extend(self.clock.gone_since(self.reported));
+        }
     }
 
     /// Closes connections whose sessions have moved to other servers. The history that was taken

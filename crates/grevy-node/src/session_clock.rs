@@ -219,6 +219,18 @@ impl SessionClock {
             })
     }
 
+    /// The sessions whose connections here have ended, and that may have been heard from `since` on. Each has its timeout in ms.
+    pub(crate) fn gone_since(&self, since: Time) -> impl Iterator<Item = (SessionId, i32)> {
+        self.sessions.iter().filter_map(move |(session, entry)| {
+            let timeout = Duration::from_millis(entry.timeout_ms.into());
+            let is_recent = entry.owner == Some(Owner::Gone) && entry.deadline >= since + timeout;
+            is_recent.then_some((
+                *session,
+                i32::try_from(entry.timeout_ms).unwrap_or(i32::MAX),
+            ))
+        })
+    }
+
     /// Notes where a request of the session that took effect came in. `here`: at a connection of
     /// this server.
     pub fn asked(&mut self, session: SessionId, here: bool) {

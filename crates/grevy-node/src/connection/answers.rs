@@ -129,7 +129,7 @@ impl Connection {
     /// Completes the oldest request that was submitted to the node. Sends the reply with the record
     /// that `record` writes, then answers the reads that waited behind it, from the state that it
     /// left. Reads without room in the output go on waiting, unless another submitted request
-    /// follows them.
+    /// follows them. `ConnectionLoss` ends the connection, except for a sync with no read behind it.
     pub fn complete<W: Watches>(
         &mut self,
         code: ErrorCode,
@@ -145,6 +145,11 @@ impl Connection {
                 self.refuse_unconfirmed(code, view);
             }
             return self.answer_behind(view);
+        }
+        // Reads behind a failed sync would get an old state, and many clients never look at a sync's result.
+        let is_last_sync = request.op == OpCode::Sync && !self.unanswered.begins_with_read();
+        if code == ErrorCode::ConnectionLoss && !is_last_sync {
+            return self.close(CloseReason::RequestLost);
         }
         let zxid = view.tree.last_zxid();
         let header = ReplyHeader {

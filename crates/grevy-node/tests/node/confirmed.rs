@@ -1,7 +1,7 @@
 //! Reads that wait until a quorum has confirmed the leader, so that none is stale.
 
 use crate::cluster::Cluster;
-use grevy_node::{ClientId, Part};
+use grevy_node::{ClientId, CloseReason, Part};
 use grevy_proto::request::SetWatches;
 use grevy_proto::{Encode, ErrorCode, OpCode, SessionId, Xid, Zxid};
 use std::time::Duration;
@@ -166,4 +166,24 @@ fn a_leader_without_a_quorum_answers_no_reads() {
             assert_ne!(code, ErrorCode::NoNode, "seed {seed}: a stale answer");
         }
     }
+}
+
+/// Many clients send a sync and a read together, and never look at the sync's result.
+#[test]
+fn a_read_behind_a_sync_that_failed_gets_no_old_state() {
+    let (mut cluster, _) = started(1, false);
+    cluster.confirm_reads = false;
+    let leader = cluster.leader().unwrap();
+    let client = cluster.connect(leader);
+    cluster.finish_all();
+    cluster.replies(leader, client);
+    cluster.isolate(leader, true);
+    cluster.sync(leader, client);
+    exists(&mut cluster, leader, client, "/new");
+    cluster.run_within("it gives up", SECONDS, |c| !c.serves(leader));
+    cluster.isolate(leader, false);
+    cluster.run_within("its return", SECONDS, |c| c.serves(leader));
+    assert_eq!(cluster.replies(leader, client), []);
+    let closing = cluster.closing(leader, client);
+    assert_eq!(closing, Some(CloseReason::RequestLost));
 }

@@ -120,3 +120,23 @@ fn a_session_outlasts_the_time_for_which_a_lost_follower_holds_its_client() {
         assert!(!cluster.knows_session(leader, dead), "{offset:?}");
     }
 }
+
+#[test]
+fn a_lost_report_is_repeated_for_a_session_whose_connection_has_ended() {
+    let (mut cluster, [leader, follower, _]) = started(|_| {});
+    let client = open(&mut cluster, follower);
+    let session = cluster.session(follower, client).unwrap();
+    cluster.run_for(Duration::from_secs(4));
+    cluster.behind.insert(leader);
+    cluster.request(follower, client, OpCode::Ping, &[]);
+    cluster.run_for(TICK * 3 / 4);
+    cluster.disconnect(follower, client);
+    cluster.isolate(follower, true);
+    cluster.behind.clear();
+    cluster.isolate(follower, false);
+    let is_open = [9, 4].map(|seconds| {
+        cluster.run_for(Duration::from_secs(seconds));
+        cluster.knows_session(leader, session)
+    });
+    assert_eq!(is_open, [true, false]);
+}

@@ -294,3 +294,31 @@ fn a_session_is_at_a_follower_or_behind_it() {
         assert!(!(has(follower, here) && has(observer, there)), "{seed}");
     }
 }
+
+#[test]
+fn a_refusal_that_is_committed_after_a_rejoin_answers_no_write_of_the_old_connection() {
+    let mut cluster = Cluster::new(3, 0, 1);
+    cluster.start_all();
+    cluster.all_serve(SECONDS);
+    let leader = cluster.leader().unwrap();
+    let (old, new) = ((leader + 1) % 3, (leader + 2) % 3);
+    let left = cluster.connect(old);
+    let session = opened(&mut cluster, old, left);
+    cluster.finish_all();
+    cluster.replies(old, left);
+    cluster.restart_xids();
+    cluster.create(old, left, "/lost");
+    cluster.isolate(old, true);
+    let moved = cluster.resume(new, session);
+    cluster.finish_all();
+    cluster.stuck.extend([leader, new]);
+    cluster.restart_xids();
+    cluster.create(new, moved, "/fails/below");
+    cluster.finish_all();
+    cluster.isolate(old, false);
+    cluster.run_within("its return", SECONDS, |c| c.serves(old));
+    cluster.stuck.clear();
+    cluster.finish_all();
+    assert_eq!(cluster.replies(old, left), []);
+    assert!(cluster.closing(old, left).is_some());
+}

@@ -245,3 +245,27 @@ fn servers_agree_after_random_failures() {
         agree(&mut cluster);
     }
 }
+
+#[test]
+fn a_follower_that_rejoins_remembers_the_session_that_has_left_its_observer() {
+    let mut cluster = started(3, 1, 1);
+    let observer = 3;
+    let master = *cluster.linked(observer).first().unwrap();
+    let (left_behind, session) = open(&mut cluster, observer);
+    cluster.resume(master, session);
+    cluster.finish_all();
+    let mut away = master;
+    while away == master || !cluster.linked(observer).contains(&master) {
+        cluster.isolate(away, true);
+        cluster.finish_all();
+        cluster.isolate(away, false);
+        cluster.run_within("the return", 2 * TICK, |c| {
+            c.serves(master) && c.serves(observer)
+        });
+        away = observer;
+    }
+    assert_eq!(cluster.closing(observer, left_behind), None);
+    cluster.create(observer, left_behind, "/late");
+    cluster.finish_all();
+    assert!(!cluster.exists(master, "/late"));
+}

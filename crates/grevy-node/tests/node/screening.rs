@@ -432,3 +432,23 @@ fn a_session_that_has_moved_stays_moved() {
         }
     }
 }
+
+#[test]
+fn a_list_that_is_taken_back_refuses_nobody() {
+    let mut cluster = started(1, true);
+    furnish(&mut cluster, perms::ALL);
+    let leader = cluster.leader().unwrap();
+    let [owner, other] = [(); 2].map(|()| connect(&mut cluster, leader));
+    authenticate(&mut cluster, leader, owner);
+    cluster.isolate(leader, true);
+    let record = set_acl("/open", own(perms::ALL));
+    cluster.request(leader, owner, OpCode::SetAcl, &record);
+    cluster.request(leader, other, OpCode::SetData, &set_data("/open", -1));
+    cluster.run_within("another leader", SECONDS, |c| {
+        !c.serves(leader) && c.leader().is_some()
+    });
+    cluster.isolate(leader, false);
+    cluster.run_within("its return", SECONDS, |c| c.serves(leader));
+    assert_eq!(cluster.replies(leader, other), []);
+    assert!(cluster.closing(leader, other).is_some());
+}
