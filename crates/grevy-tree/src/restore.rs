@@ -14,12 +14,17 @@ use crate::znode::Znode;
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
+use grevy_proto::Acl;
 
 /// Znodes that every server has. Only the root's data and access control list are restored.
 const BUILT_IN: [&str; 3] = ["/zookeeper", "/zookeeper/config", "/zookeeper/quota"];
 
 /// Bytes of the shortest part of a multi, without its path: its kind, its length, and that of the path.
 const PART_LEN: usize = 12;
+/// Bytes of an entry of an access control list, without its scheme and its id.
+const ENTRY_LEN: usize = 12;
+/// Bytes of paths, data and access control lists after which a slice of a comparison ends early.
+const SLICE_BYTES: usize = 256 << 10;
 
 /// The tree of a backup, and the part of it to restore.
 pub struct Backup {
@@ -136,26 +141,25 @@ impl Comparison {
             Side::Tree => tree,
             Side::Backup => &backup.tree,
         };
-        let end = looked_at.arena.end().min(at.saturating_add(count));
-        for id in (at..end).filter(|&id| looked_at.arena.contains(id)) {
-            let path = Znode::new(looked_at, id).path();
-            let path = if path == "/" { "" } else { &*path };
-            let present = match side {
-                Side::Tree => Some(Znode::new(tree, id)),
-                Side::Backup => tree.get(path),
-            };
-            // Znodes that both have were compared already.
-            let is_new = side == Side::Tree || present.is_none();
-            if is_new && backup.differs(path, present.as_ref()) {
-                let wanted = backup.wanted(path);
-                let data = wanted.filter(|wanted| {
-                    let has_it = |present| has_same_data(path, present, wanted);
-                    !present.as_ref().is_some_and(has_it)
-                });
-                let data = data.and_then(|wanted| wanted.data());
-                self.least_len += PART_LEN + path.len() + data.map_or(0, <[u8]>::len);
-                self.found.insert(path.into());
+        let most = looked_at.arena.end().min(at.saturating_add(count));
+        let (mut end, mut bytes) = (at, 0);
+        while end < most && bytes < SLICE_BYTES {
+            if looked_at.arena.contains(end) {
+                let znode = Znode::new(looked_at, end);
+                let path = znode.path();
+                let path = if path == "/" { "" } else { &*path };
+                bytes += path.len();
+                let present = match side {
+                    Side::Tree => Some(znode),
+                    Side::Backup => tree.get(path),
+                };
+                // Znodes that both have were compared already.
+                if side == Side::Tree || present.is_none() {
+                    bytes += data_len(&znode) + acl_len(&znode);
+                    self.look_at(backup, path, present.as_ref());
+                }
             }
+            end += 1;
         }
         self.cursor = match (side, end < looked_at.arena.end()) {
             (side, true) => (side, end),
@@ -164,4 +168,31 @@ impl Comparison {
         };
         true
     }
+
+    /// Notes the znode at `path` if it has to change.
+    fn look_at(&mut self, backup: &Backup, path: &str, present: Option<&Znode<'_>>) {
+        if !backup.differs(path, present) {
+            return;
+        }
+        self.least_len += PART_LEN + path.len();
+        if let Some(wanted) = backup.wanted(path) {
+            if !present.is_some_and(|present| has_same_data(path, present, &wanted)) {
+                self.least_len += data_len(&wanted);
+            }
+            if present.is_none_or(|present| present.acl() != wanted.acl()) {
+                self.least_len += acl_len(&wanted);
+            }
+        }
+        self.found.insert(path.into());
+    }
+}
+
+fn data_len(znode: &Znode<'_>) -> usize {
+    znode.data().map_or(0, <[u8]>::len)
+}
+
+/// Bytes that the entries of the znode's access control list take in a transaction.
+fn acl_len(znode: &Znode<'_>) -> usize {
+    let len = |entry: &Acl| ENTRY_LEN + entry.id.scheme.len() + entry.id.id.len();
+    znode.acl().iter().map(len).sum()
 }

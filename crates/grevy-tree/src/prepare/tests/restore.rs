@@ -112,6 +112,33 @@ fn a_comparison_tells_the_least_length_of_the_restore() {
 }
 
 #[test]
+fn a_shared_access_control_list_counts_for_each_znode_that_comes_back() {
+    let mut leader = Leader::new();
+    let entries: Vec<_> = (0..50)
+        .map(|n| format!("31:digest:user{n:05}:secret"))
+        .collect();
+    for n in 0..10 {
+        leader.run(&format!("create /n{n} acl={}", entries.join(",")));
+    }
+    let backup = Backup::new(copy(&mut leader.tree), "/").unwrap();
+    (0..10).for_each(|n| leader.run(&format!("delete /n{n}")));
+    let mut comparison = leader.pending.compare();
+    while comparison.advance(&leader.tree, &backup, 3) {}
+    assert!((17_000..17_200).contains(&comparison.least_len()));
+}
+
+#[test]
+fn large_znodes_are_compared_a_few_at_a_time() {
+    let mut leader = Leader::new();
+    let data = "x".repeat(200_000);
+    (0..20).for_each(|n| leader.run(&format!("create /n{n} data={data}")));
+    let backup = Backup::new(copy(&mut leader.tree), "/").unwrap();
+    let mut comparison = leader.pending.compare();
+    let advance = || comparison.advance(&leader.tree, &backup, 1000);
+    assert!(core::iter::repeat_with(advance).take(10).all(|more| more));
+}
+
+#[test]
 fn only_the_chosen_subtree_is_restored() {
     let before = "create /a; create /a/b data=x; create /ab";
     let since = "delete /a/b; delete /a; delete /ab; create /c";
