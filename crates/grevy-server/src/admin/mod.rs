@@ -65,7 +65,7 @@ struct Inner {
     /// Held while a backup is being restored.
     restoring: Mutex<()>,
     /// Held while a part of the log is copied.
-    copying: Mutex<()>,
+    copying: Arc<Mutex<()>>,
     reports: reports::Reports,
     connection_reports: reports::Reports,
     /// The state of the API behind the page.
@@ -84,7 +84,7 @@ impl Admin {
             snapshots: RateLimiter::new(interval),
             restores: RateLimiter::new(interval),
             restoring: Mutex::default(),
-            copying: Mutex::default(),
+            copying: Arc::default(),
             reports: reports::Reports::default(),
             connection_reports: reports::Reports::default(),
             desk: browse::Desk::new(workers),

@@ -3,6 +3,7 @@
 use super::facts::Query;
 use super::reply;
 use super::{Admin, apart};
+use crate::inspect::server as inspect;
 use crate::parts::Parts;
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
@@ -28,9 +29,11 @@ pub(super) async fn run(admin: &Admin, command: &str, query: &Query) -> Response
         return refuse(StatusCode::BAD_REQUEST, text);
     };
     // Answers are held in memory, so one is made at a time.
-    let _turn = admin.0.copying.lock().await;
+    let turn = admin.0.copying.clone().lock_owned().await;
     let parts = admin.parts().clone();
-    let (part, until) = match apart(move || copy(&parts, after)).await {
+    // The turn lasts until the copy is made, even if the client hangs up.
+    let (_turn, copied) = apart(move || (turn, copy(&parts, after))).await;
+    let (part, until) = match copied {
         Ok(found) => found,
         Err((status, text)) => return refuse(status, &text),
     };
@@ -56,6 +59,11 @@ pub(super) async fn run(admin: &Admin, command: &str, query: &Query) -> Response
 /// server has no more.
 fn copy(parts: &Parts, after: Zxid) -> Result<(Part, Option<i64>), (StatusCode, String)> {
     let now = parts.clock.wall_ms();
+    if inspect::is_read_only(parts) {
+        let text =
+            "This server has no leader, and may lack any number of transactions; ask another one";
+        return Err((StatusCode::SERVICE_UNAVAILABLE, text.to_owned()));
+    }
     let last = parts.tree.read().last_zxid();
     if after > last {
         let text = format!("This server has no transactions after {last} yet");

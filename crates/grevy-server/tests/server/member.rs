@@ -177,6 +177,10 @@ fn read_only_server_reports_its_mode() {
     for command in ["is_read_only", "server_stats", "ensemble"] {
         assert_holds(&server.command(command), &told, command);
     }
+    // A backup would take its log for complete.
+    let everybody = "Authorization: ip\r\n";
+    let (status, _, body) = server.http("GET /commands/transactions?after=0x0", everybody, "");
+    assert!(status == 503 && body.contains("has no leader"), "{body}");
 }
 
 /// The only voter is a quorum, so reads are answered. Clients that accept a server without a leader

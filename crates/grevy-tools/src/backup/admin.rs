@@ -82,15 +82,14 @@ impl Admin {
         Ok(addresses)
     }
 
-    /// Returns all admin servers, those first that have least to do: followers.
+    /// Returns the admin servers, those first that have least to do: followers. Leaves out servers in read-only
+    /// mode while another one answers, because their data may be old.
     pub fn quietest(&self) -> Result<Vec<AdminServer>, Failure> {
-        let mut servers = self.servers()?;
-        servers.sort_by_cached_key(|server| match role(server) {
-            Ok(Role::Other) => 0,
-            Ok(_) => 1,
-            Err(_) => 2,
-        });
-        Ok(servers)
+        let ask = |server: AdminServer| {
+            let facts = server.facts("ensemble");
+            (facts.map_or(Rank::Silent, |(_, it)| Rank::of(&it)), server)
+        };
+        Ok(by_rank(self.servers()?.into_iter().map(ask).collect()))
     }
 
     /// Finds the server that leads.
@@ -118,14 +117,45 @@ impl Admin {
 
 /// Asks a server for its part.
 pub fn role(server: &AdminServer) -> Result<Role, Failure> {
-    let (_, facts) = server.facts("ensemble")?;
+    Ok(role_in(&server.facts("ensemble")?.1))
+}
+
+/// The order in which backups ask servers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Quiet,
+    Busy,
+    ReadOnly,
+    Silent,
+}
+
+impl Rank {
+    /// Ranks a server by its answer to the command `ensemble`.
+    fn of(facts: &Map<String, Value>) -> Self {
+        match role_in(facts) {
+            _ if facts.get("read_only") == Some(&Value::Bool(true)) => Self::ReadOnly,
+            Role::Other => Self::Quiet,
+            Role::Leads | Role::ZooKeeper => Self::Busy,
+        }
+    }
+}
+
+fn by_rank<T>(mut servers: Vec<(Rank, T)>) -> Vec<T> {
+    if servers.iter().any(|(rank, _)| *rank < Rank::ReadOnly) {
+        servers.retain(|(rank, _)| *rank != Rank::ReadOnly);
+    }
+    servers.sort_by_key(|(rank, _)| *rank);
+    servers.into_iter().map(|(_, server)| server).collect()
+}
+
+fn role_in(facts: &Map<String, Value>) -> Role {
     let state = facts.get("state").and_then(Value::as_str);
-    Ok(match facts.get("member") {
+    match facts.get("member") {
         Some(Value::Bool(false)) => Role::Leads,
         Some(_) if state.is_some_and(|state| state.starts_with("leading")) => Role::Leads,
         Some(_) => Role::Other,
         None => Role::ZooKeeper,
-    })
+    }
 }
 
 /// Explains a refusal by an admin server.
@@ -146,4 +176,22 @@ pub fn refusal(server: &AdminServer, status: u16, facts: &Map<String, Value>) ->
         _ => "",
     };
     Failure::new(exit, format!("{}: {error}{hint}", server.address))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_read_only_server_is_asked_only_if_no_other_answers() {
+        let ranked = |state: &'static str| {
+            let facts = json!({ "member": true, "state": state, "read_only": state == "looking" });
+            (Rank::of(facts.as_object().unwrap()), state)
+        };
+        let all = ["looking", "leading", "following"].map(ranked);
+        assert_eq!(by_rank(all.to_vec()), ["following", "leading"]);
+        let alone = vec![(Rank::Silent, "down"), ranked("looking")];
+        assert_eq!(by_rank(alone), ["looking", "down"]);
+    }
 }

@@ -51,8 +51,9 @@ pub fn delete_old(place: &Place, keep: usize, newest: &str) -> Result<Pruned, Fa
     kept.extend(old.split_off((old.len() + 1).saturating_sub(keep)));
     let since = kept.iter().map(|backup| backup.written).min();
     let since = since.unwrap_or(newest.written);
+    let next = kept.iter().min().unwrap_or(&newest);
     while let Some(backup) = old.pop() {
-        let doubt = trail::doubt(place, &backup, &newest, since);
+        let doubt = trail::doubt(place, [&backup, next, &newest], since);
         // The new backup is done. An error here must not look as if it had failed.
         if let Some(why) = doubt.unwrap_or_else(|failure| Some(failure.message)) {
             pruned.warning = Some(format!(

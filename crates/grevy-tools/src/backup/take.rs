@@ -119,7 +119,7 @@ fn back_up(arguments: &Arguments, out: &mut dyn Write) -> Result<(), Failure> {
         Err(_) => before,
     };
     let is_whole = missing.is_none();
-    if let Some(why) = missing {
+    if let Some(why) = &missing {
         eprintln!(
             "grevy: warning: a part of the log is missing, so that only backups can bring its time back: \
              {why}. To take backups without the log, add --no-log"
@@ -145,6 +145,7 @@ fn back_up(arguments: &Arguments, out: &mut dyn Write) -> Result<(), Failure> {
         let deleted: Vec<String> = deleted.iter().map(|name| place.show(name)).collect();
         let line = json!({
             "file": file, "znodes": znodes, "bytes": bytes, "deleted": deleted, "warning": warning,
+            "missingLog": missing.map(|why| why.message),
         });
         output::line(out, &line)?;
         return Ok(());

@@ -5,7 +5,7 @@ use super::prune::Backup;
 use super::steady::SteadyReader;
 use crate::exit::{Exit, Failure};
 use crate::files::MAX_ITEM;
-use grevy_proto::StatPersisted;
+use grevy_proto::{StatPersisted, Zxid};
 use grevy_storage::snapshot::{self, BodyParser, Item};
 use jiff::Timestamp;
 use std::collections::HashMap;
@@ -14,11 +14,10 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 /// Returns why something of the backup `older` may be lost in the `newest` one. After a restore, nothing
 /// is: somebody has chosen that state. But all kept backups have to be later than the restore. The
-/// oldest of them was written at `since`.
+/// oldest of them was written at `since`. `next` is the backup right after `older`: later writes may hide a loss that it shows.
 pub fn doubt(
     place: &Place,
-    older: &Backup,
-    newest: &Backup,
+    [older, next, newest]: [&Backup; 3],
     since: Timestamp,
 ) -> Result<Option<String>, Failure> {
     if newest.zxid < older.zxid {
@@ -27,7 +26,7 @@ pub fn doubt(
     }
     let mut known = HashMap::new();
     let read = each_znode(place, &older.name, &mut |znode, stat| {
-        known.insert(znode, (stat.mzxid, stat.pzxid));
+        known.insert(znode, Age::of(stat));
     });
     // It may be damaged, in a store's archive, or deleted by another process.
     if let Err(failure) = read {
@@ -38,9 +37,9 @@ pub fn doubt(
     }
     let (mut is_akin, mut is_behind, mut is_restored) = (false, false, false);
     each_znode(place, &newest.name, &mut |znode, stat| {
-        if let Some((data, children)) = known.get(&znode) {
+        if let Some(before) = known.get(&znode) {
             is_akin = true;
-            is_behind |= stat.mzxid < *data || stat.pzxid < *children;
+            is_behind |= Age::of(stat).is_behind(before);
         }
         // Only a restore creates znodes that have changed several times already.
         is_restored |= stat.version > 1
@@ -48,13 +47,51 @@ pub fn doubt(
             && stat.czxid > older.zxid
             && stat.ctime <= since.as_millisecond();
     })?;
+    let is_next_behind = || {
+        let mut is_behind = false;
+        let read = each_znode(place, &next.name, &mut |znode, stat| {
+            is_behind |= known
+                .get(&znode)
+                .is_some_and(|it| Age::of(stat).is_behind(it));
+        });
+        // A backup that cannot be read shows no loss. It gets its own warning in its turn.
+        read.is_ok() && is_behind
+    };
     let why = match (is_akin, is_behind) {
         _ if is_restored => return Ok(None),
+        (true, false) if next != newest && is_next_behind() => {
+            "the next backup has older states of its znodes"
+        }
         (true, false) => return Ok(None),
         (true, true) => "the newest backup has older states of its znodes",
         (false, _) => "the newest backup has none of its znodes",
     };
     Ok(Some(why.to_owned()))
+}
+
+/// The numbers of a znode that never fall.
+struct Age {
+    zxids: [Zxid; 2],
+    versions: [i32; 3],
+}
+
+impl Age {
+    fn of(stat: &StatPersisted) -> Self {
+        Self {
+            zxids: [stat.mzxid, stat.pzxid],
+            versions: [stat.version, stat.cversion, stat.aversion],
+        }
+    }
+
+    /// Whether a number is lower than `before`. Versions wrap around.
+    fn is_behind(&self, before: &Self) -> bool {
+        let mut versions = self.versions.iter().zip(before.versions);
+        self.zxids
+            .iter()
+            .zip(before.zxids)
+            .any(|(now, was)| *now < was)
+            || versions.any(|(now, was)| now.wrapping_sub(was) < 0)
+    }
 }
 
 /// Calls `take` for each persistent znode that a client has created, with a number that stands for the
@@ -92,7 +129,7 @@ mod tests {
     use crate::backup::scratch::Scratch;
     use crate::files::replay::config;
     use grevy_proto::txn::{CreateKind, CreateTxn, DeleteTxn, SetDataTxn, Txn, TxnHeader};
-    use grevy_proto::{Acl, Epoch, SessionId, Xid, Zxid};
+    use grevy_proto::{Acl, Epoch, SessionId, Xid};
     use grevy_tree::Tree;
 
     /// An epoch, a counter, and what the transaction does: `+` creates, `-` deletes, `=` writes.
@@ -166,7 +203,8 @@ mod tests {
             let place = Place::Folder(scratch.path().to_owned());
             let older = backup(&place, 0, &before);
             let newest = backup(&place, time, &after);
-            let why = doubt(&place, &older, &newest, newest.written).expect("it can be read");
+            let why =
+                doubt(&place, [&older, &newest, &newest], newest.written).expect("it can be read");
             match expected {
                 Some(expected) => {
                     assert!(why.is_some_and(|why| why.contains(expected)), "{after:?}")
@@ -174,8 +212,22 @@ mod tests {
                 None => assert_eq!(why, None, "{after:?}"),
             }
             let nothing = backup(&place, 0, &[]);
-            let why = doubt(&place, &nothing, &newest, newest.written).expect("it can be read");
+            let why = doubt(&place, [&nothing, &newest, &newest], newest.written)
+                .expect("it can be read");
             assert_eq!(why, None);
         }
+    }
+
+    #[test]
+    fn a_loss_that_later_writes_have_covered_is_noticed() {
+        let before = [(1, 1, "+/a"), (1, 2, "+/a/b"), (1, 3, "+/a/c")];
+        let came_back = [before[0], (2, 1, "+/a/d")];
+        let later = [&came_back[..], &[(2, 2, "+/a/e"), (2, 3, "+/a/f")]].concat();
+        let scratch = Scratch::new().expect("a directory for the test");
+        let place = Place::Folder(scratch.path().to_owned());
+        let [older, next, newest] =
+            [&before[..], &came_back, &later].map(|it| backup(&place, 0, it));
+        let why = doubt(&place, [&older, &next, &newest], newest.written).expect("it can be read");
+        assert!(why.is_some_and(|why| why.contains("the next backup has older states")));
     }
 }

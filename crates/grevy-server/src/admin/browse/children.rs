@@ -24,6 +24,8 @@ const SLICE_BYTES: usize = 256 << 10;
 /// Children in an answer: usually, and at most.
 const USUAL: usize = 100;
 const MOST: usize = 1000;
+/// Bytes of names after which a page ends early.
+const PAGE_BYTES: usize = 1 << 20;
 /// Digits at the end of a sequential znode's name.
 const DIGITS: usize = 10;
 
@@ -124,6 +126,17 @@ impl<'w> Search<'w> {
         (!slice.is_empty()).then_some(slice)
     }
 
+    /// The names of the page.
+    fn names(&self) -> Vec<&str> {
+        let mut bytes = 0;
+        let has_room = |name: &&str| {
+            bytes += name.len();
+            bytes - name.len() < PAGE_BYTES
+        };
+        let names = self.found.iter().map(|(_, name)| name.as_str());
+        names.take(self.wanted.most).take_while(has_room).collect()
+    }
+
     fn look_at(&mut self, name: &str) {
         let Wanted {
             after,
@@ -173,9 +186,8 @@ fn page(parts: &Parts, visitor: &Visitor, path: &str, wanted: &Wanted) -> Result
             }
         }
     };
-    let has_more = search.found.len() > wanted.most;
-    let found = search.found.iter().take(wanted.most);
-    let names: Vec<_> = found.map(|(_, name)| name).collect();
+    let names = search.names();
+    let has_more = search.found.len() > names.len();
     let mut children = Vec::new();
     for names in names.chunks(USUAL) {
         let tree = parts.tree.read();
@@ -184,7 +196,7 @@ fn page(parts: &Parts, visitor: &Visitor, path: &str, wanted: &Wanted) -> Result
             // As for clients, whoever may list the children may not always look at them.
             let readable = child.filter(|child| visitor.may(parts, child, perms::READ));
             let mut facts = Map::new();
-            facts.insert("name".to_owned(), name.as_str().into());
+            facts.insert("name".to_owned(), (*name).into());
             facts.extend(readable.iter().flat_map(metadata));
             Value::Object(facts)
         }));
@@ -215,6 +227,21 @@ mod tests {
             ("", None),
         ] {
             assert_eq!(number(name), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_page_of_long_names_ends_early() {
+        let wanted = Wanted {
+            after: None,
+            most: MOST,
+            filter: String::new(),
+            is_queue: false,
+        };
+        for (len, expected) in [(10, 9), (PAGE_BYTES / 4, 4), (2 * PAGE_BYTES, 1)] {
+            let mut search = Search::new(&wanted);
+            (0..9).for_each(|n| search.look_at(&n.to_string().repeat(len)));
+            assert_eq!(search.names().len(), expected, "{len}");
         }
     }
 
