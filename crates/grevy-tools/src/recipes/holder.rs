@@ -18,6 +18,7 @@ use grevy_client::blocking::Thread;
 use grevy_client::{Client, Connector, Error};
 use grevy_recipes::{Doubt, Ending, Hold, Tenure};
 use rustix::process::Signal;
+use std::os::unix::process::ExitStatusExt as _;
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
@@ -287,9 +288,9 @@ impl<O: Office> Holder<'_, O> {
                 biased;
                 ending = &mut ending => return end_lost(&mut job, ending, held.path(), grace).await,
                 status = job.ended() => {
-                    if is_told_to_end {
-                        // The processes that the command started got the signal too, and may need a
-                        // moment to end.
+                    if is_told_to_end || status.signal().is_some() {
+                        // The processes that the command started may need a moment to end. After Ctrl-C
+                        // or SIGHUP, some would go on beside the next holder.
                         job.end(Instant::now() + grace).await;
                     }
                     return status.into();

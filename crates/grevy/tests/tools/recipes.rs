@@ -266,6 +266,17 @@ fn lost_lock_ends_all_processes_of_the_command() {
 }
 
 #[test]
+fn a_command_that_a_signal_ends_leaves_no_process_behind() {
+    let server = TestServer::new("hung-up-job");
+    let (mut child, stdout, _) = stubborn(&server, &["--grace", "100"]);
+    let front = child.id().to_string();
+    let sent = Command::new("kill").args(["-USR1", &front]).status();
+    assert!(sent.is_ok_and(|status| status.success()));
+    wait_for_end_of(stdout);
+    assert!(!child.wait().expect("it ends").success());
+}
+
+#[test]
 fn killing_either_process_of_lock_ends_the_command() {
     let server = TestServer::new("killed-job");
     for is_keeper in [false, true] {

@@ -73,6 +73,8 @@ pub enum Action {
 #[derive(Debug)]
 pub struct Asker {
     server: ServerId,
+    /// Whether the znode had this server's leave already. An earlier yes may rest on that.
+    had_leave: bool,
     state: State,
 }
 
@@ -93,8 +95,11 @@ enum State {
 impl Asker {
     /// Begins to ask for a server.
     pub fn new(server: ServerId) -> Self {
-        let state = State::Reading;
-        Self { server, state }
+        Self {
+            server,
+            had_leave: false,
+            state: State::Reading,
+        }
     }
 
     /// Returns what to do next.
@@ -118,6 +123,7 @@ impl Asker {
     /// Takes what the znode has, or `None` if it does not exist.
     pub fn read(&mut self, seen: Option<Seen>) {
         let other = seen.as_ref().and_then(|seen| Leave::read(&seen.text));
+        self.had_leave = other.as_ref().is_some_and(|it| it.server == self.server);
         self.state = match (other, seen) {
             (Some(leave), Some(seen)) if leave.server != self.server => State::Timing(seen),
             (_, seen) => State::Looking(seen, None),
@@ -143,6 +149,7 @@ impl Asker {
                 let late = is_late.then(|| "the servers answer too slowly".to_owned());
                 match look.obstacle.clone().or(late) {
                     None => State::Done(Ok(())),
+                    Some(why) if self.had_leave => State::Done(Err(why)),
                     Some(why) => State::Refusing(String::new(), *version, why),
                 }
             }

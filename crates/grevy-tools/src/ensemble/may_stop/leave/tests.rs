@@ -240,3 +240,22 @@ fn leave_ends_when_its_server_is_back_or_by_time() {
     assert!(!takes(ask_second(30_000, 2, None)));
     assert!(takes(ask_second(601_000, 2, None)));
 }
+
+#[test]
+fn a_refusal_does_not_take_back_an_earlier_yes() {
+    let mut asker = Asker::new(ServerId(1));
+    asker.read(Some(Seen {
+        text: Leave::of(ServerId(1), None).text(),
+        version: 3,
+        written: World::new(1, false).write(),
+    }));
+    asker.looked(&Look::default(), Duration::ZERO);
+    asker.written(Some(4));
+    let why = "server 2 lags".to_owned();
+    let look = Look {
+        obstacle: Some(why.clone()),
+        ..Look::default()
+    };
+    asker.looked(&look, Duration::ZERO);
+    assert_eq!(asker.next(), Action::Tell(Err(why)));
+}
