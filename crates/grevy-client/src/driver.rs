@@ -183,15 +183,21 @@ impl Driver {
     pub async fn run(mut self) {
         let mut batch = Vec::new();
         let mut has_handles = true;
+        let mut was_link = false;
         loop {
             self.act();
             if !has_handles && self.status.borrow().state.is_over() {
                 return;
             }
-            let wake = self.wait(&mut batch, has_handles).await;
+            // The connection may never rest, so waiting commands take turns with it.
+            let wake = match was_link && has_handles && self.has_commands() {
+                true => Wake::Commands(self.commands.recv_many(&mut batch, BATCH).await),
+                false => self.wait(&mut batch, has_handles).await,
+            };
+            was_link = matches!(wake, Wake::Link(_));
             let now = self.now();
             match wake {
-                Wake::Link(Outcome::Handled) => {}
+                Wake::Link(Outcome::Handled) => self.session.ping_if_due(now),
                 Wake::Link(Outcome::Lost(reason)) => self.session.handle_lost(&reason, now),
                 // No handle is left.
                 Wake::Commands(0) => {
@@ -219,8 +225,14 @@ impl Driver {
         }
     }
 
+    /// Whether a command waits, or the last handle is gone.
+    fn has_commands(&self) -> bool {
+        !self.commands.is_empty() || self.commands.is_closed()
+    }
+
     /// Waits for the next event. Data from the connection comes before timeouts: after a long sleep
-    /// of this process, the server may well have answered.
+    /// of this process, the server may well have answered. Commands come last, because they may
+    /// never end.
     async fn wait(&mut self, batch: &mut Vec<Command>, has_handles: bool) -> Wake {
         let deadline = self.session.next_timeout();
         let timeout = async {
@@ -261,10 +273,10 @@ impl Driver {
                     Event::Lost(reason) => Outcome::Lost(reason),
                 })
             }
-            count = self.commands.recv_many(batch, BATCH), if has_handles => Wake::Commands(count),
             takes_writes = probe => Wake::Probed(takes_writes),
             found = found => Wake::Found(found),
             () = timeout => Wake::Timeout,
+            count = self.commands.recv_many(batch, BATCH), if has_handles => Wake::Commands(count),
         }
     }
 
@@ -445,3 +457,6 @@ fn trace(state: SessionState, ticket: Option<&Ticket>, timeout: Duration) {
 fn elapsed(start: Instant) -> u64 {
     u64::try_from(start.elapsed().as_micros()).unwrap_or(u64::MAX)
 }
+
+#[cfg(test)]
+mod tests;

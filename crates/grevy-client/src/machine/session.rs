@@ -296,10 +296,6 @@ impl<T> Session<T> {
                     self.actions.push_back(Action::Disconnect);
                     return self.handle_lost(&reason, now);
                 }
-                if now >= serving.last_sent + ping_interval(self.timeout) {
-                    serving.last_sent = now;
-                    write(&mut self.output, Xid::PING, OpCode::Ping, |_| ());
-                }
                 if let Some((at, pause)) = &mut serving.probe
                     && now >= *at
                 {
@@ -307,8 +303,19 @@ impl<T> Session<T> {
                     *at = now + *pause;
                     self.actions.extend(self.servers.next().map(Action::Probe));
                 }
+                self.ping_if_due(now);
             }
             _ => {}
+        }
+    }
+
+    /// Sends a ping if the server has not heard from the session for a while.
+    pub(crate) fn ping_if_due(&mut self, now: Time) {
+        if let Phase::Serving(serving) = &mut self.phase
+            && now >= serving.last_sent + ping_interval(self.timeout)
+        {
+            serving.last_sent = now;
+            write(&mut self.output, Xid::PING, OpCode::Ping, |_| ());
         }
     }
 
