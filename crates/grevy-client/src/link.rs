@@ -71,7 +71,7 @@ impl Link {
     /// Drops the connection.
     pub fn close(&mut self) {
         self.phase = Phase::Closed;
-        self.output.clear();
+        self.output = Vec::new();
         self.written = 0;
     }
 
@@ -143,8 +143,10 @@ fn write(
             Poll::Pending => break,
         }
     }
-    if *written == output.len() {
-        output.clear();
+    // Frees the written bytes once they are half of the output. Copying the rest then costs no more
+    // than writing did.
+    if *written >= output.len() - *written {
+        *output = output.split_off(*written);
         *written = 0;
     }
     // A stream with its own buffer, as TLS has, may hold back a part.
@@ -188,5 +190,31 @@ fn reason(error: &io::Error) -> String {
         }
         io::ErrorKind::ConnectionRefused => "connection refused".to_owned(),
         _ => error.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_constant_backlog_keeps_the_output_small_and_in_order() {
+        const PART: usize = 100;
+        let (near, mut far) = tokio::io::duplex(PART);
+        let mut link = Link::new(Security::default());
+        link.phase = Phase::Open(Box::new(near));
+        let mut context = Context::from_waker(Waker::noop());
+        link.send(vec![0; PART]);
+        for number in 0..200 {
+            link.send(vec![number + 1; PART]);
+            tokio::task::yield_now().await;
+            assert!(link.poll(&mut context).is_pending());
+            let mut part = [0; PART];
+            far.read_exact(&mut part).await.expect("a part");
+            assert_eq!(part, [number; PART]);
+            assert!(link.output.len() <= 4 * PART, "{}", link.output.len());
+        }
+        assert!(link.poll(&mut context).is_pending());
+        assert_eq!(link.output.capacity(), 0);
     }
 }
