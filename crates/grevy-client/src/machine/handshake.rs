@@ -93,6 +93,8 @@ impl<T> Session<T> {
         self.phase = Phase::Serving(Serving::new(server.clone(), is_read_only, now));
         self.servers.found();
         self.failures.clear();
+        self.failed_rounds = 0;
+        self.late_attempts = 0;
         self.patience.unreachable = None;
         self.backoff.reset();
         self.restore(now);

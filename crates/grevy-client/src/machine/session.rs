@@ -94,8 +94,10 @@ pub struct Session<T> {
     pub(super) is_closing: bool,
     /// Time when a server last served the session.
     served_at: Time,
-    /// Number of rounds in which no server opened the session.
-    failed_rounds: u32,
+    /// Number of rounds that failed since a server last served the session.
+    pub(super) failed_rounds: u32,
+    /// Number of attempts that ran out of time after a whole session timeout without a server.
+    pub(super) late_attempts: u32,
     /// Whether the last server accepted the connection, but did not answer before it ended.
     was_turned_away: bool,
     /// Whether this attempt only asks if the session is over.
@@ -181,6 +183,7 @@ impl<T> Session<T> {
             is_closing: false,
             served_at: now,
             failed_rounds: 0,
+            late_attempts: 0,
             was_turned_away: false,
             is_question: false,
             next_xid: 1,
@@ -285,6 +288,9 @@ impl<T> Session<T> {
         match &mut self.phase {
             Phase::Resting { until } if now >= *until => self.try_next(now),
             Phase::Opening { deadline, .. } if now >= *deadline => {
+                if now.since(self.served_at) > self.timeout {
+                    self.late_attempts = self.late_attempts.saturating_add(1);
+                }
                 self.actions.push_back(Action::Disconnect);
                 self.handle_lost("no answer in time", now);
             }
@@ -370,13 +376,16 @@ impl<T> Session<T> {
         self.is_question = was_turned_away && is_overdue && self.is_global;
         let servers = u32::try_from(self.servers.len()).unwrap_or(u32::MAX);
         let share = self.timeout / servers.max(LEAST_SHARES);
-        // There is no session to lose before the first one, and slow servers need more time to open it.
-        let limit = match self.is_global {
-            true => share,
-            false => share
-                .saturating_mul(2_u32.saturating_pow(self.failed_rounds))
-                .min(self.timeout),
+        // Slow servers need more time. They get it when there is no session to lose: before the first
+        // one, and after its timeout has passed. Refused attempts do not count then, because servers
+        // that restart keep their sessions.
+        let doublings = match self.is_global {
+            true => self.late_attempts / servers.max(1),
+            false => self.failed_rounds,
         };
+        let limit = share
+            .saturating_mul(2_u32.saturating_pow(doublings))
+            .min(self.timeout);
         if let Some(server) = self.servers.next() {
             self.actions.push_back(Action::Connect(server.clone()));
             self.phase = Phase::Opening {

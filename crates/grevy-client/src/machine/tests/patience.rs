@@ -51,16 +51,7 @@ fn requests_wait_for_a_server_until_their_time_is_over() {
 #[test]
 fn slow_servers_get_more_time_to_open_a_session() {
     let mut driver = Driver::new(&["a"], |_| ());
-    let mut limits = Vec::new();
-    while limits.len() < 4 {
-        let actions = driver.actions();
-        let begun = driver.now;
-        driver.pass_to_timeout();
-        if matches!(actions.last(), Some(Action::Connect(_))) {
-            limits.push(driver.now.since(begun).as_secs());
-        }
-    }
-    assert_eq!(limits, [2, 4, 6, 6]);
+    assert_eq!(limits_of_attempts(&mut driver, 4), [2, 4, 6, 6]);
 }
 
 #[test]
@@ -146,4 +137,48 @@ fn a_server_that_answers_only_pings_is_given_up() {
         driver.reply(xid, 1, 0);
     }
     assert_eq!(driver.actions(), [Action::Reply(3, Ok(Vec::new()))]);
+}
+
+/// Returns the seconds that the next attempts get, if none of them is answered.
+fn limits_of_attempts(driver: &mut Driver, count: usize) -> Vec<u64> {
+    let mut limits = Vec::new();
+    while limits.len() < count {
+        let actions = driver.actions();
+        let begun = driver.now;
+        driver.pass_to_timeout();
+        if matches!(actions.last(), Some(Action::Connect(_))) {
+            limits.push(driver.now.since(begun).as_secs());
+        }
+    }
+    limits
+}
+
+#[test]
+fn slow_servers_get_more_time_once_the_session_timeout_has_passed() {
+    let mut driver = Driver::connected();
+    for _ in 0..2 {
+        driver.lose();
+        assert_eq!(limits_of_attempts(&mut driver, 6), [2, 2, 2, 4, 6, 6]);
+        driver.connect(false);
+    }
+}
+
+#[test]
+fn refused_attempts_do_not_give_a_silent_server_more_time() {
+    let mut driver = Driver::connected();
+    driver.lose();
+    while driver.now.since(Time(0)) < TIMEOUT * 3 {
+        driver.pass_to_timeout();
+        driver.lose();
+    }
+    assert_eq!(limits_of_attempts(&mut driver, 1), [2]);
+}
+
+#[test]
+fn attempts_are_short_again_after_a_read_only_server_has_served() {
+    let mut driver = Driver::new(&["a"], |options| options.can_be_read_only = true);
+    limits_of_attempts(&mut driver, 3);
+    driver.connect(true);
+    driver.session.handle_lost("reset", driver.now);
+    assert_eq!(limits_of_attempts(&mut driver, 2), [2, 4]);
 }
