@@ -13,6 +13,7 @@ use grevy_proto::missed::{FROM_NOW, Missed, QUESTION};
 use grevy_proto::request::{SetWatches, SetWatches2};
 use grevy_proto::watch::WatchKind;
 use grevy_proto::{Decode, Encode, ErrorCode, OpCode, Reader, Zxid};
+use std::collections::BTreeMap;
 
 /// Most bytes of paths in one question. Servers take requests of up to 1 MiB by default.
 const MOST_PATHS: usize = 512 << 10;
@@ -22,9 +23,9 @@ const MOST_PATHS: usize = 512 << 10;
 pub(super) struct Heard {
     /// All events up to this transaction have come.
     until: Zxid,
-    /// The newest transaction, and its events so far.
+    /// The newest transaction, and how often each of its events has come so far.
     newest: Zxid,
-    events: Vec<(EventType, String)>,
+    events: BTreeMap<(i32, String), usize>,
     /// Number of questions about missing events that the server has not answered.
     unanswered: usize,
 }
@@ -49,7 +50,10 @@ impl Heard {
             self.newest = zxid;
             self.events.clear();
         }
-        self.events.push((kind, path.to_owned()));
+        *self
+            .events
+            .entry((kind as i32, path.to_owned()))
+            .or_default() += 1;
     }
 
     /// Notes a reply: all events up to its state came before.
@@ -67,10 +71,14 @@ impl Heard {
 
     /// Whether the event came on the last connection already. Forgets it then.
     fn take(&mut self, zxid: Zxid, kind: EventType, path: &str) -> bool {
-        let is_it = |(known, at): &(EventType, String)| *known == kind && at == path;
-        let found = self.events.iter().position(is_it);
-        let found = found.filter(|_| zxid == self.newest);
-        found.map(|at| self.events.swap_remove(at)).is_some()
+        if zxid != self.newest {
+            return false;
+        }
+        let count = self.events.get_mut(&(kind as i32, path.to_owned()));
+        count
+            .filter(|count| **count > 0)
+            .map(|count| *count -= 1)
+            .is_some()
     }
 }
 

@@ -15,6 +15,7 @@ mod chance;
 mod gapless;
 mod handshake;
 mod identities;
+mod in_flight;
 #[cfg(feature = "sasl")]
 mod login;
 mod options;

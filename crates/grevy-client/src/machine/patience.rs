@@ -71,10 +71,7 @@ impl<T> Session<T> {
     /// Returns the time when the oldest request fails.
     pub(super) fn end_of_patience(&self) -> Option<Time> {
         let limit = self.patience.limit?;
-        let mut asked = self.in_flight.iter().map(|(_, asked)| asked);
-        let oldest = asked
-            .find(|asked| asked.token.is_some())
-            .or_else(|| self.waiting.front())?;
+        let oldest = self.in_flight.oldest_awaited().or(self.waiting.front())?;
         Some(oldest.at.max(self.patience.answered_at) + limit)
     }
 
@@ -82,16 +79,13 @@ impl<T> Session<T> {
     pub(super) fn give_up(&mut self, now: Time) {
         while self.end_of_patience().is_some_and(|end| now >= end) {
             let reason = self.reason_for_no_answer();
-            let mut asked = self.in_flight.iter_mut().map(|(_, asked)| asked);
-            match asked.find(|asked| asked.token.is_some()) {
-                Some(asked) => {
-                    let failure = match asked.request.is_write() {
+            match self.in_flight.give_up_oldest() {
+                Some((token, is_write)) => {
+                    let failure = match is_write {
                         true => Failure::OutcomeUnknown(reason),
                         false => Failure::ConnectionLoss(reason),
                     };
-                    let reply = asked.token.take();
-                    let reply = reply.map(|token| Action::Reply(token, Err(failure)));
-                    self.actions.extend(reply);
+                    self.actions.push_back(Action::Reply(token, Err(failure)));
                 }
                 None => {
                     if let Some(asked) = self.waiting.pop_front() {

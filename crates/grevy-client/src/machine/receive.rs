@@ -97,18 +97,10 @@ impl<T> Session<T> {
             token,
             is_latest,
             ..
-        } = match self.in_flight.pop_front() {
-            Some((xid, asked)) if xid == header.xid => asked,
-            other => {
-                if let Some(unanswered) = other {
-                    self.in_flight.push_front(unanswered);
-                }
-                return Err(format!(
-                    "the server answered request {} before older ones",
-                    header.xid.0
-                ));
-            }
-        };
+        } = self.in_flight.answer(header.xid).ok_or_else(|| {
+            let xid = header.xid.0;
+            format!("the server answered request {xid} before older ones")
+        })?;
         self.patience.answered(now);
         if header.zxid > Zxid::ZERO {
             self.last_zxid = header.zxid;
@@ -142,7 +134,7 @@ impl<T> Session<T> {
         self.actions.extend(reply);
         if has_expired {
             // Servers also refuse all later requests.
-            for (_, asked) in std::mem::take(&mut self.in_flight) {
+            for asked in self.in_flight.take_all() {
                 self.fail(asked, Failure::SessionExpired);
             }
             self.end(SessionState::Expired, &Failure::SessionExpired);
@@ -158,6 +150,7 @@ impl<T> Session<T> {
                 path,
                 watcher,
             } => {
+                self.registering.remove(watcher);
                 if !self.watches.register(*watcher, *kind, path, code) {
                     self.actions.push_back(Action::Unwatched(*watcher, None));
                 } else if request.op == OpCode::SetWatches2 {

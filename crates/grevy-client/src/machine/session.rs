@@ -5,6 +5,7 @@ use super::backoff::Backoff;
 use super::chance::Chance;
 use super::gapless::{Heard, Reached};
 use super::identities::Identities;
+use super::in_flight::InFlight;
 use super::options::{Options, Ticket};
 use super::patience::{Asked, Patience};
 use super::servers::Servers;
@@ -105,9 +106,7 @@ pub struct Session<T> {
     pub(super) next_xid: i32,
     /// Requests that wait for a connection.
     pub(super) waiting: VecDeque<Asked<T>>,
-    /// Requests that were sent, in the order in which answers must come. The machine's own requests
-    /// have no token.
-    pub(super) in_flight: VecDeque<(Xid, Asked<T>)>,
+    pub(super) in_flight: InFlight<T>,
     /// Time limit for requests.
     pub(super) patience: Patience,
     pub(super) identities: Identities<T>,
@@ -115,6 +114,8 @@ pub struct Session<T> {
     pub(super) login: super::login::Login,
     pub(super) watches: Watches,
     pub(super) heard: Heard,
+    /// Watchers whose requests wait or are in flight.
+    pub(super) registering: HashSet<WatcherId>,
     /// Watchers that were dropped before the server answered the request that registers them.
     pub(super) abandoned: HashSet<WatcherId>,
     /// Reasons why the attempts of this round failed.
@@ -188,13 +189,14 @@ impl<T> Session<T> {
             is_question: false,
             next_xid: 1,
             waiting: VecDeque::new(),
-            in_flight: VecDeque::new(),
+            in_flight: InFlight::new(),
             patience: Patience::new(now),
             identities: Identities::new(),
             #[cfg(feature = "sasl")]
             login: super::login::Login::default(),
             watches: Watches::default(),
             heard: Heard::default(),
+            registering: HashSet::new(),
             abandoned: HashSet::new(),
             failures: Vec::new(),
             sends_sync: false,
@@ -435,7 +437,7 @@ impl<T> Session<T> {
         self.sends_sync = false;
         self.tell_state(SessionState::Disconnected);
         let reason: Arc<str> = Arc::from(reason);
-        for (_, asked) in std::mem::take(&mut self.in_flight) {
+        for asked in self.in_flight.take_all() {
             if self.can_ask_again(&asked) {
                 self.waiting.push_back(asked);
                 continue;
@@ -451,7 +453,7 @@ impl<T> Session<T> {
     /// Ends the session, and tells everybody who waits.
     pub(super) fn end(&mut self, state: SessionState, failure: &Failure) {
         self.tell_state(state);
-        for (_, asked) in std::mem::take(&mut self.in_flight) {
+        for asked in self.in_flight.take_all() {
             let failure = match asked.request.is_write() {
                 true => Failure::OutcomeUnknown(Arc::from(format!(
                     "the session ended before the answer: {state}"

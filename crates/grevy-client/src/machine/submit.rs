@@ -34,6 +34,9 @@ impl<T> Session<T> {
 
     fn handle_asked(&mut self, asked: Asked<T>) {
         let now = asked.at;
+        if let Effect::Watch { watcher, .. } = asked.request.effect {
+            self.registering.insert(watcher);
+        }
         match &self.phase {
             Phase::Over(failure) => {
                 let failure = failure.clone();
@@ -87,7 +90,7 @@ impl<T> Session<T> {
     /// Removes a watcher whose events nobody waits for any more.
     pub fn handle_unwatch(&mut self, watcher: WatcherId, now: Time) {
         let Some((kind, path)) = self.watches.remove(watcher) else {
-            if self.is_registering(watcher) {
+            if self.registering.contains(&watcher) {
                 self.abandoned.insert(watcher);
             }
             return;
@@ -97,27 +100,18 @@ impl<T> Session<T> {
         }
         // A request under way counts as a watch, because removing all watches after it would remove
         // its watch, too.
-        let mut under_way =
-            self.in_flight
-                .iter()
-                .filter_map(|(_, asked)| match &asked.request.effect {
-                    Effect::Watch {
-                        kind, path: other, ..
-                    } if *other == path => Some(*kind),
-                    _ => None,
-                });
+        let is_watched = |which| {
+            self.watches.is_watched(&path, which) || self.in_flight.is_watched(&path, which)
+        };
         let which = kind.watcher_type();
-        let (mut same, mut other) = (self.watches.is_watched(&path, which), false);
-        other |= self.watches.is_watched(&path, WatcherType::Any);
-        for kind in &mut under_way {
-            same |= which.includes(kind);
-            other = true;
-        }
-        if same {
+        if is_watched(which) {
             return;
         }
         // All servers can remove `Any`, but only new ones can remove just persistent watches.
-        let which = if other { which } else { WatcherType::Any };
+        let which = match is_watched(WatcherType::Any) {
+            true => which,
+            false => WatcherType::Any,
+        };
         let watch = WatchOf {
             path: path.as_str().into(),
             kind: which as i32,
@@ -169,7 +163,7 @@ impl<T> Session<T> {
         write(&mut self.output, xid, asked.request.op, |out| {
             out.extend_from_slice(&asked.request.body);
         });
-        self.in_flight.push_back((xid, asked));
+        self.in_flight.push(xid, asked);
     }
 
     /// Sends a request for whose answer nobody waits.
@@ -185,6 +179,7 @@ impl<T> Session<T> {
 
     pub(super) fn fail(&mut self, asked: Asked<T>, failure: Failure) {
         if let Effect::Watch { watcher, .. } = asked.request.effect {
+            self.registering.remove(&watcher);
             self.abandoned.remove(&watcher);
             let unwatched = Action::Unwatched(watcher, Some(failure.clone()));
             self.actions.push_back(unwatched);
@@ -192,17 +187,5 @@ impl<T> Session<T> {
         if let Some(token) = asked.token {
             self.actions.push_back(Action::Reply(token, Err(failure)));
         }
-    }
-
-    fn is_registering(&self, watcher: WatcherId) -> bool {
-        let registers = |request: &Request| match request.effect {
-            Effect::Watch { watcher: id, .. } => id == watcher,
-            _ => false,
-        };
-        self.waiting.iter().any(|asked| registers(&asked.request))
-            || self
-                .in_flight
-                .iter()
-                .any(|(_, asked)| registers(&asked.request))
     }
 }

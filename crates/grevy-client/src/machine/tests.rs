@@ -614,6 +614,7 @@ mod gapless;
 mod latest;
 #[cfg(feature = "sasl")]
 mod login;
+mod many;
 mod patience;
 
 #[test]
