@@ -5,7 +5,7 @@ use crate::error::{Error, Operation};
 use crate::machine::{NodeEvent, WatcherId};
 use futures_core::Stream;
 use grevy_proto::{ErrorCode, Zxid};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 use tokio::sync::mpsc::{UnboundedReceiver, WeakUnboundedSender};
@@ -150,7 +150,9 @@ impl Watch {
     /// # });
     /// ```
     pub fn try_next(&mut self) -> Option<Notice> {
-        match self.0.poll(&mut Context::from_waker(Waker::noop())) {
+        // The runtime would hide notices from a task that has done much without a pause.
+        let next = pin!(tokio::task::coop::unconstrained(self.next()));
+        match next.poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(Ok(notice)) => Some(notice),
             _ => None,
         }

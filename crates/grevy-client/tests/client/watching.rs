@@ -136,3 +136,18 @@ async fn removing_watches_ends_them() {
         .unwrap_err();
     assert!(error.is(ErrorCode::NoWatcher));
 }
+
+#[tokio::test]
+async fn all_notices_that_have_come_are_taken_without_waiting() {
+    let server = TestServer::new("many-notices");
+    let client = server.client().await;
+    let mode = AddWatchMode::PersistentRecursive;
+    let mut watch = client.watch_without_gaps("/", mode, None).await.unwrap();
+    let mut all = grevy_client::Transaction::new();
+    for number in 0..500 {
+        all.create(&format!("/{number}"), b"", &CreateOptions::persistent());
+    }
+    client.multi(all).await.unwrap();
+    client.sync("/").await.unwrap();
+    assert_eq!(std::iter::from_fn(|| watch.try_next()).count(), 500);
+}
