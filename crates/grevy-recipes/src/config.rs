@@ -23,6 +23,9 @@ use tokio::sync::watch;
 
 /// A live configuration: the znodes below a path as a typed value that stays up to date.
 ///
+/// The value stays as it is while the subtree changes in each round trip, because a part of a
+/// transaction could be read then. [`Live::tree`](crate::Live::tree) follows such a subtree.
+///
 /// ```
 /// # grevy_testing::run(async |client| {
 /// # client.create("/app", b"", &grevy_client::CreateOptions::persistent()).await?;

@@ -16,10 +16,10 @@ use crate::group::{Group, Membership};
 use crate::node_cache::NodeData;
 use crate::parents::{child, name, parent};
 use crate::patience::names_below;
-use crate::tree_cache::{Change, TreeCache};
+use crate::tree_cache::TreeCache;
 use grevy_client::{Client, Error};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Services below a base path: instances register, and users find them. It works together with
 /// Curator's `ServiceDiscovery` at the same path.
@@ -273,23 +273,33 @@ impl ServiceView {
     /// ```
     pub async fn next(&mut self) -> Result<(), Error> {
         loop {
-            let (path, now) = match self.tree.next().await? {
-                Change::Added(path) | Change::Changed(path) => {
-                    let node = self.tree.get(&path);
-                    let root = self.tree.root();
-                    let instance = node.and_then(|node| read_instance(root, &path, node));
-                    (path, instance)
-                }
-                Change::Removed(path, _) => (path, None),
-            };
-            let before = match now.clone() {
-                Some(instance) => self.instances.insert(path, instance),
-                None => self.instances.remove(&path),
-            };
-            if before != now {
+            let path = self.tree.next().await?.into_path();
+            if self.refresh(path) {
                 return Ok(());
             }
         }
+    }
+
+    /// Brings in all changes that are known now. After an error or a cancellation, the view may
+    /// lack some of them for good.
+    pub(crate) async fn catch_up(&mut self) -> Result<(), Error> {
+        let mut changed = BTreeSet::new();
+        self.tree.catch_up(&mut changed).await?;
+        for path in changed {
+            self.refresh(path);
+        }
+        Ok(())
+    }
+
+    /// Takes the instance at a path from the tree; returns whether it has changed.
+    fn refresh(&mut self, path: String) -> bool {
+        let node = self.tree.get(&path);
+        let now = node.and_then(|node| read_instance(self.tree.root(), &path, node));
+        let before = match now.clone() {
+            Some(instance) => self.instances.insert(path, instance),
+            None => self.instances.remove(&path),
+        };
+        before != now
     }
 }
 

@@ -1,7 +1,7 @@
 //! A value that keeps itself up to date, through all sessions.
 //!
 //! 1. A background task keeps a cache in the present session. Whenever the cache has settled after
-//!    a change, the task publishes its content.
+//!    a change, the task publishes its content. A tree that does not settle is published anyway.
 //! 2. When the session expires, the task goes on in the next one. A [`TreeCache`] reads only what has
 //!    changed, if the server knows that; the others read everything again.
 //!
@@ -15,12 +15,17 @@ use crate::discovery::{Discovery, Instance, ServiceView};
 use crate::leader_observer::{Leader, LeaderObserver};
 use crate::node_cache::{NodeCache, NodeData};
 use crate::parents::{child, name, parent};
-use crate::tree_cache::{Change, TreeCache};
+use crate::tree_cache::TreeCache;
 use grevy_client::{Client, Error, Sessions};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{Mutex, watch};
+use tokio::time::Instant;
+
+/// Longest time that changes of a tree wait for it to settle.
+const SETTLING: Duration = Duration::from_secs(1);
 
 /// A value that keeps itself up to date with the servers, through all sessions. Clones share the
 /// background task, which ends when the last one is dropped.
@@ -71,7 +76,11 @@ impl Live<Option<NodeData>> {
 impl Live<BTreeMap<String, Arc<NodeData>>> {
     /// Follows the znode at a path and everything below it. The value contains the znodes by their
     /// whole paths; the first one need not exist. Changes of one transaction appear together,
-    /// unless one of their events is late.
+    /// unless one of their events is late or the subtree does not rest.
+    ///
+    /// A subtree rests if it does not change while its last changes are read. After a second without
+    /// rest, a new value appears as soon as the reads under way have ended. Each of its znodes is at
+    /// least as new as before, but the value may show only a part of the latest transactions.
     ///
     /// # Errors
     ///
@@ -279,17 +288,16 @@ impl Cache for NodeCache {
 /// A tree, and the paths of changes that are not published yet.
 struct Tree {
     cache: TreeCache,
-    changed: Vec<String>,
+    changed: BTreeSet<String>,
     is_published: bool,
 }
 
 impl Tree {
-    async fn step(&mut self) -> Result<(), Error> {
-        match self.cache.step().await? {
-            Some(Change::Added(path) | Change::Changed(path) | Change::Removed(path, _)) => {
-                self.changed.push(path);
-            }
-            None => {}
+    /// Reads changes until the cache has settled, or the time for that is over.
+    async fn settle(&mut self) -> Result<(), Error> {
+        let end = Instant::now() + SETTLING;
+        while !self.cache.is_settled() && Instant::now() < end {
+            self.cache.catch_up(&mut self.changed).await?;
         }
         Ok(())
     }
@@ -301,26 +309,19 @@ impl Cache for Tree {
     async fn start(client: &Client, path: &str) -> Result<Self, Error> {
         Ok(Self {
             cache: TreeCache::start(client, path).await?,
-            changed: Vec::new(),
+            changed: BTreeSet::new(),
             is_published: false,
         })
     }
 
     async fn go_on(&mut self, client: &Client, _: &str) -> Result<(), Error> {
         self.cache.go_on(client).await?;
-        while !self.cache.is_settled() {
-            self.step().await?;
-        }
-        Ok(())
+        self.settle().await
     }
 
     async fn next(&mut self) -> Result<(), Error> {
-        loop {
-            self.step().await?;
-            if !self.changed.is_empty() && self.cache.is_settled() {
-                return Ok(());
-            }
-        }
+        self.changed.insert(self.cache.next().await?.into_path());
+        self.settle().await
     }
 
     fn publish(&mut self, value: &mut Arc<Self::Value>) -> bool {
@@ -333,7 +334,7 @@ impl Cache for Tree {
             return false;
         }
         let value = Arc::make_mut(value);
-        for path in self.changed.drain(..) {
+        for path in std::mem::take(&mut self.changed) {
             match self.cache.get(&path) {
                 Some(node) => drop(value.insert(path, Arc::new(node.clone()))),
                 None => drop(value.remove(&path)),
@@ -374,10 +375,34 @@ impl Cache for ServiceView {
     }
 
     async fn next(&mut self) -> Result<(), Error> {
-        self.next().await
+        self.next().await?;
+        // Each value is a copy of all instances, so changes that are known share one.
+        self.catch_up().await
     }
 
     fn publish(&mut self, value: &mut Arc<Self::Value>) -> bool {
         replace(value, self.instances().cloned().collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn instances_that_came_together_are_published_once() {
+        grevy_testing::run(async |client| {
+            let mut view = <ServiceView as Cache>::start(&client, "/services/search").await?;
+            let discovery = Discovery::new(&client, "/services");
+            let mut registrations = Vec::new();
+            for id in ["a", "b", "c"] {
+                let instance = Instance::new("search", id, "127.0.0.1", 80);
+                registrations.push(discovery.register(instance).await?);
+            }
+            client.sync("/").await?;
+            Cache::next(&mut view).await?;
+            assert_eq!(view.instances().count(), 3);
+            Ok(())
+        });
     }
 }

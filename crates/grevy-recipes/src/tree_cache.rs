@@ -4,7 +4,8 @@
 //! 1. Watch the whole subtree with one persistent recursive watch [without
 //!    gaps](Client::watch_without_gaps).
 //! 2. Read the subtree, level by level.
-//! 3. After each event, read the znode again, and report it if it has changed.
+//! 3. After each event, read the znode again, and report it if it has changed. The reads for waiting
+//!    events are sent together.
 //! 4. After a reconnect, the server tells the events that were missed. If it does not know them, read
 //!    the whole subtree again, and report only the differences.
 //!
@@ -29,6 +30,9 @@ use crate::parents::child;
 use crate::patience::patient;
 use grevy_client::{AddWatchMode, Client, Error, ErrorCode, Notice, Stat, Watch, Zxid};
 use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
+
+/// Largest number of changed znodes that are read together.
+const READ_AHEAD: usize = 256;
 
 /// A copy of a subtree, which the caller keeps up to date with [`next`](Self::next). A
 /// [`Live`](crate::Live) value does so by itself.
@@ -63,6 +67,8 @@ pub struct TreeCache {
     dirty: VecDeque<String>,
     /// Set of the znodes in `dirty`, for quick lookups.
     is_dirty: HashSet<String>,
+    /// Znodes that were read again, and that the cache does not show yet.
+    fetched: VecDeque<(String, Read)>,
     /// Whether everything has to be read again.
     is_stale: bool,
     /// Changes that were found by reading everything again, and are not reported yet.
@@ -78,6 +84,14 @@ pub enum Change {
     Changed(String),
     /// The znode at this path is gone, or may not be read any more. This is its last known state.
     Removed(String, NodeData),
+}
+
+impl Change {
+    pub(crate) fn into_path(self) -> String {
+        match self {
+            Self::Added(path) | Self::Changed(path) | Self::Removed(path, _) => path,
+        }
+    }
 }
 
 impl TreeCache {
@@ -96,6 +110,7 @@ impl TreeCache {
             unreadable: BTreeSet::new(),
             dirty: VecDeque::new(),
             is_dirty: HashSet::new(),
+            fetched: VecDeque::new(),
             is_stale: false,
             changes: VecDeque::new(),
         };
@@ -158,7 +173,7 @@ impl TreeCache {
     }
 
     /// Returns whether all known changes have been read and reported. Until then, the cache may
-    /// show only a part of a transaction.
+    /// show only a part of a transaction. A subtree that changes in each round trip never settles.
     ///
     /// ```
     /// # grevy_testing::run(async |client| {
@@ -179,7 +194,7 @@ impl TreeCache {
     /// ```
     pub fn is_settled(&mut self) -> bool {
         self.take_notices();
-        !self.is_stale && self.dirty.is_empty() && self.changes.is_empty()
+        !self.is_stale && self.unapplied() == 0 && self.changes.is_empty()
     }
 
     /// Waits for the next change, which the cache then shows. Can be cancelled without losing
@@ -216,7 +231,7 @@ impl TreeCache {
         if let Some(change) = self.changes.pop_front() {
             return Ok(Some(change));
         }
-        if self.is_stale {
+        if self.is_stale && self.fetched.is_empty() {
             let (all, unreadable) = self.read_all().await?;
             self.is_stale = false;
             // The new reading includes the changes of all earlier events.
@@ -224,10 +239,11 @@ impl TreeCache {
             self.is_dirty.clear();
             self.unreadable = unreadable;
             self.changes = difference(std::mem::replace(&mut self.nodes, all), &self.nodes);
-        } else if let Some(path) = self.dirty.front() {
-            let read = self.read(path).await?;
-            if let Some(path) = self.dirty.pop_front() {
-                self.is_dirty.remove(&path);
+        } else if self.unapplied() > 0 {
+            if self.fetched.is_empty() {
+                self.fetch().await?;
+            }
+            if let Some((path, read)) = self.fetched.pop_front() {
                 match read {
                     Read::Unreadable => drop(self.unreadable.insert(path.clone())),
                     Read::Missing | Read::Node(_) => drop(self.unreadable.remove(&path)),
@@ -239,6 +255,38 @@ impl TreeCache {
             self.note(notice);
         }
         Ok(None)
+    }
+
+    /// Brings in all changes that are known now, and adds their paths to `changed`. Ends even if
+    /// new ones keep coming.
+    pub(crate) async fn catch_up(&mut self, changed: &mut BTreeSet<String>) -> Result<(), Error> {
+        self.take_notices();
+        let mut left = self.unapplied();
+        while self.is_stale || !self.changes.is_empty() || (left > 0 && self.unapplied() > 0) {
+            left = left.saturating_sub(1);
+            changed.extend(self.step().await?.map(Change::into_path));
+        }
+        Ok(())
+    }
+
+    /// Counts the znodes whose events have come, and that the cache does not show yet.
+    fn unapplied(&self) -> usize {
+        self.fetched.len() + self.dirty.len()
+    }
+
+    /// Reads the first dirty znodes together. Each stays dirty until its answer has come.
+    async fn fetch(&mut self) -> Result<(), Error> {
+        let paths = self.dirty.iter().take(READ_AHEAD);
+        let reads: Vec<_> = paths
+            .map(|path| (path.clone(), self.client.get_data(path)))
+            .collect();
+        for (path, data) in reads {
+            let read = self.read(&path, data.await).await?;
+            self.dirty.pop_front();
+            self.is_dirty.remove(&path);
+            self.fetched.push_back((path, read));
+        }
+        Ok(())
     }
 
     /// Takes the notices that the watch has already.
@@ -275,8 +323,14 @@ impl TreeCache {
         }
     }
 
-    async fn read(&self, path: &str) -> Result<Read, Error> {
-        Read::of(patient(&self.client, || self.client.get_data(path)).await)
+    /// Returns the result of a read. Repeats the read if its `first` attempt was lost.
+    async fn read(&self, path: &str, first: Result<(Vec<u8>, Stat), Error>) -> Result<Read, Error> {
+        Read::of(match first {
+            Err(error) if error.is_safe_to_retry() => {
+                patient(&self.client, || self.client.get_data(path)).await
+            }
+            first => first,
+        })
     }
 
     /// Reads all znodes. Also returns the paths of those that may not be read.
@@ -295,10 +349,7 @@ impl TreeCache {
                 .collect();
             level = Vec::new();
             for (path, data, children) in reads {
-                let read = match data.await {
-                    Err(error) if error.is_safe_to_retry() => self.read(&path).await?,
-                    data => Read::of(data)?,
-                };
+                let read = self.read(&path, data.await).await?;
                 let names = match children.await {
                     Err(error) if error.is_safe_to_retry() => {
                         patient(&self.client, || self.client.get_children(&path)).await
@@ -329,6 +380,7 @@ async fn follow(client: &Client, path: &str, since: Option<Zxid>) -> Result<Watc
 }
 
 /// Result of reading a znode.
+#[derive(Debug)]
 enum Read {
     Node(NodeData),
     Missing,

@@ -181,3 +181,22 @@ async fn a_configuration_shows_the_last_of_many_fast_changes() {
         config.changed().await.unwrap();
     }
 }
+
+#[tokio::test]
+async fn changed_znodes_are_read_together_and_reported_in_order() {
+    let server = TestServer::new("tree-pipeline");
+    let client = server.client().await;
+    let mut tree = TreeCache::start(&client, "/").await.unwrap();
+    let paths: Vec<_> = (0..20).map(|number| format!("/{number}")).collect();
+    for path in &paths {
+        create(&client, path, b"").await;
+    }
+    client.sync("/").await.unwrap();
+    let before = client.metrics().requests;
+    for path in paths {
+        assert_eq!(tree.get(&path), None);
+        assert_eq!(tree.next().await.unwrap(), Change::Added(path));
+        assert_eq!(client.metrics().requests - before, 20);
+    }
+    assert!(tree.is_settled());
+}

@@ -4,6 +4,7 @@ use crate::victim::expire;
 use grevy_client::{CreateOptions, Sessions};
 use grevy_recipes::{Instance, Instances, Live, Presence};
 use grevy_testing::{Relay, TestServer};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 #[tokio::test]
@@ -104,4 +105,31 @@ async fn a_view_that_is_refused_says_so() {
     client.create("/secret", b"", &nobody).await.unwrap();
     let error = Live::node(&sessions, "/secret").await.unwrap_err();
     assert!(error.is(grevy_client::ErrorCode::NoAuth), "{error}");
+}
+
+#[tokio::test]
+async fn a_tree_that_never_rests_still_gets_new_values() {
+    let server = TestServer::new("restless-tree");
+    let sessions = Sessions::connect(server.connector()).await.unwrap();
+    let client = sessions.client();
+    let options = CreateOptions::persistent();
+    client.create("/hot", b"", &options).await.unwrap();
+    let mut tree = Live::tree(&sessions, "/hot").await.unwrap();
+    // Each read of the tree waits behind writes of the same session, so it ends with new events.
+    let writing = async {
+        let write = || client.set_data("/hot", b"", None);
+        let mut writes: VecDeque<_> = (0..500).map(|_| write()).collect();
+        while let Some(oldest) = writes.pop_front() {
+            oldest.await.unwrap();
+            writes.push_back(write());
+        }
+    };
+    let reading = async {
+        let first = tree.changed().await.unwrap()["/hot"].stat.version;
+        assert!(tree.changed().await.unwrap()["/hot"].stat.version > first);
+    };
+    tokio::select! {
+        () = writing => {}
+        read = tokio::time::timeout(Duration::from_secs(20), reading) => read.expect("new values"),
+    }
 }
