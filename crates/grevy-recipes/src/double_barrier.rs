@@ -174,6 +174,10 @@ impl DoubleBarrier {
 impl Inside {
     /// Waits until all members leave.
     ///
+    /// A member that is paused just before it deletes the znode `ready` may delete that of the next
+    /// round. Members of that round who are not in yet may then go on waiting. Servers cannot make a
+    /// deletion depend on the round, so use a new path for each round if that matters.
+    ///
     /// # Errors
     ///
     /// If the session ends, or the answer to a write is lost. This member has left in either case.
@@ -202,7 +206,7 @@ impl Inside {
         let opened = barrier.opened().await?;
         loop {
             let mut names = barrier.present().await?;
-            names.retain(|name| members.contains(name));
+            names.retain(|name| members.binary_search(name).is_ok());
             match (names.first(), names.last()) {
                 (Some(first), Some(last)) if first != last && *first == own => {
                     barrier.wait_for(last).await?;
