@@ -128,7 +128,9 @@ impl Client {
     ///
     /// If the deletion did not happen or its outcome is unknown, it is repeated in the background.
     /// That goes on as long as the session lasts and has a client. The client first checks that the
-    /// znode is still its own: somebody else may have created one with the same name.
+    /// znode is still its own: somebody else may have created one with the same name. The first
+    /// attempt has no such check, so use [`delete_owned`](Self::delete_owned) for names that others
+    /// use, too.
     ///
     /// # Errors
     ///
@@ -151,7 +153,45 @@ impl Client {
         path: &str,
         czxid: Zxid,
     ) -> impl Future<Output = Result<(), Error>> + Send + use<> {
-        let first = self.delete(path, None);
+        self.keep_deleting(path, czxid, self.delete(path, None))
+    }
+
+    /// As [`delete_in_background`](Self::delete_in_background), for a name that others use, too.
+    /// Even the first attempt checks that the znode is still the one of `czxid`. That costs a round
+    /// trip, so later requests may overtake the deletion.
+    ///
+    /// Servers cannot check and delete in one step. A znode that replaces this one between the two
+    /// is still deleted.
+    ///
+    /// # Errors
+    ///
+    /// Those of the first attempt; `NoNode` if the znode is gone or replaced.
+    ///
+    /// ```
+    /// # grevy_testing::run(async |client| {
+    /// use grevy_client::RetryPolicy;
+    ///
+    /// let created = client.create_owned("/member-7", b"", &RetryPolicy::default()).await?;
+    /// client.delete_owned(&created.path, created.stat.czxid).await?;
+    /// assert_eq!(client.exists("/member-7").await?, None);
+    /// # Ok(())
+    /// # });
+    /// ```
+    pub fn delete_owned(
+        &self,
+        path: &str,
+        czxid: Zxid,
+    ) -> impl Future<Output = Result<(), Error>> + Send + use<> {
+        self.keep_deleting(path, czxid, self.delete_if_still(path, czxid))
+    }
+
+    /// Returns the outcome of the `first` attempt, and makes further ones in the background.
+    fn keep_deleting<F: Future<Output = Result<(), Error>> + Send + 'static>(
+        &self,
+        path: &str,
+        czxid: Zxid,
+        first: F,
+    ) -> impl Future<Output = Result<(), Error>> + Send + use<F> {
         let mut client = self.downgrade();
         let mut pauses = endless().pauses(self.chance());
         let path = path.to_owned();
@@ -173,12 +213,26 @@ impl Client {
         async move { receiver.await.unwrap_or(Err(closed)) }
     }
 
-    async fn delete_if_still(&self, path: &str, czxid: Zxid) -> Result<(), Error> {
+    /// Deletes a znode if `czxid` created it. The check is queued at once, and does not keep the
+    /// session open.
+    fn delete_if_still(
+        &self,
+        path: &str,
+        czxid: Zxid,
+    ) -> impl Future<Output = Result<(), Error>> + Send + use<> {
         let (sync, exists) = (self.sync(path), self.exists(path));
-        sync.await?;
-        match exists.await? {
-            Some(stat) if stat.czxid == czxid => self.delete(path, None).await,
-            _ => Ok(()),
+        let (client, path) = (self.downgrade(), path.to_owned());
+        async move {
+            sync.await?;
+            let operation = Operation::new(OpCode::Delete, &path);
+            if exists.await?.is_none_or(|stat| stat.czxid != czxid) {
+                let code = ErrorCode::NoNode;
+                return Err(Error::Server { operation, code });
+            }
+            match client.upgrade() {
+                Some(client) => client.delete(&path, None).await,
+                None => Err(Error::over(SessionState::Closed, operation)),
+            }
         }
     }
 }

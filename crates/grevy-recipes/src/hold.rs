@@ -2,7 +2,10 @@
 
 use crate::parents::{child, ensure, parent};
 use crate::patience::{endless, patient};
-use grevy_client::{Client, CreateOptions, Error, ErrorCode, EventType, SessionState, Stat, Zxid};
+use grevy_client::{
+    Client, CreateOptions, Created, Error, ErrorCode, EventType, SessionState, Stat, Zxid,
+};
+use std::pin::Pin;
 use std::time::Duration;
 
 /// Pause before servers that could not answer are asked again.
@@ -35,6 +38,8 @@ pub struct Hold {
     pub(crate) client: Client,
     path: String,
     token: Zxid,
+    /// Whether a later holder's znode may have the same name.
+    has_fixed_name: bool,
     is_released: bool,
 }
 
@@ -64,7 +69,7 @@ impl Hold {
         let policy = endless();
         loop {
             match client.create_protected(&path, data, options, &policy).await {
-                Ok(created) => return Ok(Self::new(client, created.path, created.stat.czxid)),
+                Ok(created) => return Ok(Self::new(client, created, false)),
                 // The servers may also have just removed the container.
                 Err(error) if error.is(ErrorCode::NoNode) => ensure(client, parent).await?,
                 Err(error) => return Err(error),
@@ -72,11 +77,19 @@ impl Hold {
         }
     }
 
-    pub(crate) fn new(client: &Client, path: String, token: Zxid) -> Self {
+    /// Creates an ephemeral znode with exactly this path. Later holders use the same name, so each
+    /// deletion first checks that the znode is still this one.
+    pub(crate) async fn create_at(client: &Client, path: &str, data: &[u8]) -> Result<Self, Error> {
+        let created = client.create_owned(path, data, &endless()).await?;
+        Ok(Self::new(client, created, true))
+    }
+
+    fn new(client: &Client, created: Created, has_fixed_name: bool) -> Self {
         Self {
             client: client.clone(),
-            path,
-            token,
+            path: created.path,
+            token: created.stat.czxid,
+            has_fixed_name,
             is_released: false,
         }
     }
@@ -282,14 +295,21 @@ impl Hold {
     /// ```
     pub async fn release(mut self) -> Result<(), Error> {
         self.is_released = true;
-        let deletion = self.client.delete_in_background(&self.path, self.token);
-        match deletion.await {
+        match self.delete().await {
             Err(error) if error.is(ErrorCode::NoNode) => Ok(()),
             result => result,
         }
     }
 
-    /// Notes that the znode was deleted along with another one, so that nothing is left to give up.
+    /// Begins to delete the znode. Dropping the future cancels nothing.
+    fn delete(&self) -> Pin<Box<dyn Future<Output = Result<(), Error>> + Send>> {
+        match self.has_fixed_name {
+            true => Box::pin(self.client.delete_owned(&self.path, self.token)),
+            false => Box::pin(self.client.delete_in_background(&self.path, self.token)),
+        }
+    }
+
+    /// Notes that the znode is gone, so that nothing is left to give up.
     pub(crate) fn set_gone(&mut self) {
         self.is_released = true;
     }
@@ -303,7 +323,7 @@ impl Hold {
 impl Drop for Hold {
     fn drop(&mut self) {
         if !self.is_released {
-            drop(self.client.delete_in_background(&self.path, self.token));
+            drop(self.delete());
         }
     }
 }

@@ -2,20 +2,18 @@
 
 use crate::hold::Hold;
 use crate::parents::{ensure, parent};
-use crate::patience::{endless, until_changed};
+use crate::patience::until_changed;
 use grevy_client::{Client, Error, ErrorCode};
 
 /// Creates an ephemeral znode. Waits while another session has it.
 pub(crate) async fn own(client: &Client, path: &str, data: &[u8]) -> Result<Hold, Error> {
-    let policy = endless();
     loop {
-        match client.create_owned(path, data, &policy).await {
-            Ok(created) => return Ok(Hold::new(client, created.path, created.stat.czxid)),
+        match Hold::create_at(client, path, data).await {
             Err(error) if error.is(ErrorCode::NodeExists) => until_changed(client, path).await?,
             Err(error) if error.is(ErrorCode::NoNode) => {
                 ensure(client, parent(path).unwrap_or("/")).await?;
             }
-            Err(error) => return Err(error),
+            result => return result,
         }
     }
 }

@@ -7,6 +7,9 @@
 //! 4. To give the element back, delete the ephemeral znode. The servers do so when the session of
 //!    its consumer ends.
 //!
+//! Steps 3 and 4 first check that the ephemeral znode is still the consumer's own. They miss a znode
+//! that is replaced between the check and the deletion.
+//!
 //! **Delivery.** An element is done *at least once*: a consumer that is lost while it works may
 //! have done some of the work, or all. While one consumer works on an element, no other gets it. As
 //! with a [`Lock`](crate::Lock), a consumer that was paused may not know yet that it has lost the
@@ -15,17 +18,19 @@
 //! **Session loss.** Elements stay, and come back. If the answer to a put is lost, the error says
 //! so (`OutcomeUnknown`): the element may be in the queue or not, and is not put again.
 //!
-//! **Cost.** One write to put; two lists, one read and two writes to take an element and be done
-//! with it. The lists grow with the queue, so it should hold some thousands of elements at most.
+//! **Cost.** One write to put; two lists, three reads, a sync and two writes to take an element and
+//! be done with it. The lists grow with the queue, so it should hold some thousands of elements at
+//! most.
 
-use crate::hold::Hold;
+use crate::hold::{Hold, PAUSE};
 use crate::line::Line;
 use crate::parents::{child, ensure};
-use crate::patience::{endless, look, patient};
+use crate::patience::{look, patient};
 use crate::priority_queue::Priority;
 use grevy_client::{
-    Client, CreateOptions, Error, ErrorCode, OneshotWatch, OpCode, Operation, Transaction,
+    Client, CreateOptions, Error, ErrorCode, OneshotWatch, OpCode, Operation, Stat, Transaction,
 };
+use std::collections::HashSet;
 use std::ops::Deref;
 use std::sync::Arc;
 use tokio::sync::{Mutex, oneshot};
@@ -116,6 +121,7 @@ impl WorkQueue {
     pub async fn take(&self) -> Result<Job, Error> {
         loop {
             let (taken, given_back) = self.list(&self.taken).await?;
+            let taken: HashSet<_> = taken.into_iter().collect();
             let (entries, put) = self.list(&self.entries.path).await?;
             for name in self.entries.in_order(entries) {
                 if !taken.contains(&name)
@@ -172,8 +178,8 @@ impl WorkQueue {
     async fn own(&self, name: &str) -> Result<Option<Job>, Error> {
         let client = &self.entries.client;
         let path = child(&self.taken, name);
-        let hold = match client.create_owned(&path, b"", &endless()).await {
-            Ok(created) => Hold::new(client, created.path, created.stat.czxid),
+        let hold = match Hold::create_at(client, &path, b"").await {
+            Ok(hold) => hold,
             // `NoNode` means that the servers have just removed the empty parent.
             Err(error) if error.is(ErrorCode::NodeExists) || error.is(ErrorCode::NoNode) => {
                 return Ok(None);
@@ -200,27 +206,35 @@ impl Job {
     /// # Errors
     ///
     /// If the session ends; the element may then come back to the queue. `NoNode` if somebody has
-    /// deleted its znodes.
+    /// deleted its znodes; a consumer that has taken the element since then keeps it.
     pub async fn done(mut self) -> Result<(), Error> {
         let client = self.hold.client.clone();
         let mut both = Transaction::new();
         both.delete(&self.entry, None)
             .delete(self.hold.path(), None);
-        loop {
-            match patient(&client, || client.multi(both.clone())).await {
-                Ok(_) => break,
-                // Nobody else deletes this znode while the session lasts. A later job may have the same name.
-                Err(Error::OutcomeUnknown { .. }) => {
-                    let held = look(&client, self.hold.path()).await?;
-                    if held.is_none_or(|stat| stat.czxid != self.hold.token()) {
-                        break;
-                    }
-                }
+        let mut may_be_done = false;
+        // A later job for the same element has a znode of the same name.
+        let is_own = |stat: Stat| stat.czxid == self.hold.token();
+        let result = loop {
+            if !look(&client, self.hold.path()).await?.is_some_and(is_own) {
+                break match may_be_done {
+                    true => Ok(()),
+                    false => Err(Error::Server {
+                        operation: Operation::new(OpCode::Delete, self.hold.path()),
+                        code: ErrorCode::NoNode,
+                    }),
+                };
+            }
+            may_be_done = false;
+            match client.multi(both.clone()).await {
+                Ok(_) => break Ok(()),
+                Err(Error::OutcomeUnknown { .. }) => may_be_done = true,
+                Err(error) if error.is_safe_to_retry() => tokio::time::sleep(PAUSE).await,
                 Err(error) => return Err(error),
             }
-        }
+        };
         self.hold.set_gone();
-        Ok(())
+        result
     }
 }
 

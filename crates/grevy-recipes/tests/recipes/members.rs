@@ -118,3 +118,14 @@ async fn services_are_found_with_their_health() {
     assert!(registration.membership().verify().await.unwrap());
     registration.unregister().await.unwrap();
 }
+
+#[tokio::test]
+async fn a_deleted_member_that_leaves_does_not_remove_its_successor() {
+    let server = TestServer::new("group-successor");
+    let (client, other) = (server.client().await, server.client().await);
+    let old = Group::new(&client, "/group").join("a", b"").await.unwrap();
+    other.delete(old.path(), None).await.unwrap();
+    let new = Group::new(&other, "/group").join("a", b"").await.unwrap();
+    old.leave().await.unwrap();
+    assert!(new.verify().await.unwrap());
+}

@@ -218,3 +218,28 @@ async fn a_lost_answer_to_the_end_of_work_ends_no_later_job_of_the_same_name() {
     done.unwrap();
     assert_eq!((later.path(), queue.count().await.unwrap()), (&*path, 1));
 }
+
+#[tokio::test]
+async fn a_job_whose_znode_was_deleted_leaves_its_successor_alone() {
+    for is_done in [true, false] {
+        let server = TestServer::new(&format!("job-successor-{is_done}"));
+        let (client, other) = (server.client().await, server.client().await);
+        let queue = WorkQueue::new(&client, "/jobs");
+        queue.put(b"", Priority::NORMAL).await.unwrap();
+        let old = queue.take().await.unwrap();
+        other.delete(old.path(), None).await.unwrap();
+        let new = WorkQueue::new(&other, "/jobs").take().await.unwrap();
+        if is_done {
+            let error = old.done().await.unwrap_err();
+            assert!(error.is(grevy_client::ErrorCode::NoNode), "{error}");
+        } else {
+            drop(old);
+        }
+        // A deletion in the background needs up to two round trips.
+        for _ in 0..3 {
+            client.sync("/").await.unwrap();
+        }
+        assert!(new.verify().await.unwrap());
+        new.done().await.unwrap();
+    }
+}
