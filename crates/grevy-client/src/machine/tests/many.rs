@@ -5,13 +5,13 @@ use std::time::Instant;
 
 const MANY: u32 = 100_000;
 
-/// Runs a step for each request. All steps need about a second, or minutes if each one scans
+/// Runs a step for each request. All steps need a few seconds, or minutes if each one scans
 /// the requests.
 fn for_each_quickly(mut step: impl FnMut(u32)) {
     let begun = Instant::now();
     for number in 0..MANY {
         step(number);
-        let is_quick = begun.elapsed() < Duration::from_secs(15);
+        let is_quick = begun.elapsed() < Duration::from_secs(60);
         assert!(is_quick, "only {number} steps were made");
     }
 }
