@@ -9,7 +9,7 @@
 //! that. A paused member stays one for up to its session timeout. A member must join again in a new
 //! session.
 //!
-//! **Cost.** One write to join, one to leave, and one for new data, each after a look at the znode.
+//! **Cost.** One write to join, one to leave, and one for new data, each with a look at the znode.
 //! To see all members, one list and one read for each member.
 
 use crate::hold::Hold;
@@ -43,7 +43,7 @@ pub struct Group {
     path: String,
 }
 
-/// The membership of a [`Group`]. Dropping it leaves the group in the background.
+/// The membership of a [`Group`]. Dropping it leaves the group.
 #[derive(Debug)]
 #[must_use = "dropping it leaves the group"]
 pub struct Membership {

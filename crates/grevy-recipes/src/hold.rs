@@ -3,10 +3,13 @@
 use crate::parents::{child, ensure, parent};
 use crate::patience::{endless, patient};
 use grevy_client::{
-    Client, CreateOptions, Created, Error, ErrorCode, EventType, SessionState, Stat, Zxid,
+    Client, CreateOptions, Created, Error, ErrorCode, EventType, OneshotWatch, SessionState, Stat,
+    Zxid,
 };
-use std::pin::Pin;
+use std::pin::{Pin, pin};
+use std::task::{Context, Waker};
 use std::time::Duration;
+use tokio::task::coop::unconstrained;
 
 /// Pause before servers that could not answer are asked again.
 pub(crate) const PAUSE: Duration = Duration::from_millis(20);
@@ -40,6 +43,8 @@ pub struct Hold {
     token: Zxid,
     /// Whether a later holder's znode may have the same name.
     has_fixed_name: bool,
+    /// For such a name: a watch that fires if anybody touches the znode.
+    guard: Option<OneshotWatch>,
     is_released: bool,
 }
 
@@ -77,11 +82,18 @@ impl Hold {
         }
     }
 
-    /// Creates an ephemeral znode with exactly this path. Later holders use the same name, so each
-    /// deletion first checks that the znode is still this one.
+    /// Creates an ephemeral znode with exactly this path. Later holders use the same name, so a
+    /// deletion must be sure that the znode is still this one.
     pub(crate) async fn create_at(client: &Client, path: &str, data: &[u8]) -> Result<Self, Error> {
         let created = client.create_owned(path, data, &endless()).await?;
-        Ok(Self::new(client, created, true))
+        let mut hold = Self::new(client, created, true);
+        // Without the watch, the deletion looks at the znode first.
+        if let Ok((Some(stat), watch)) = client.exists_and_watch(path).await
+            && stat.czxid == hold.token
+        {
+            hold.guard = Some(watch);
+        }
+        Ok(hold)
     }
 
     fn new(client: &Client, created: Created, has_fixed_name: bool) -> Self {
@@ -90,6 +102,7 @@ impl Hold {
             path: created.path,
             token: created.stat.czxid,
             has_fixed_name,
+            guard: None,
             is_released: false,
         }
     }
@@ -295,18 +308,30 @@ impl Hold {
     /// ```
     pub async fn release(mut self) -> Result<(), Error> {
         self.is_released = true;
-        match self.delete().await {
+        match self.delete(self.has_fixed_name).await {
             Err(error) if error.is(ErrorCode::NoNode) => Ok(()),
             result => result,
         }
     }
 
     /// Begins to delete the znode. Dropping the future cancels nothing.
-    fn delete(&self) -> Pin<Box<dyn Future<Output = Result<(), Error>> + Send>> {
-        match self.has_fixed_name {
+    fn delete(&self, looks_first: bool) -> Pin<Box<dyn Future<Output = Result<(), Error>> + Send>> {
+        match looks_first {
             true => Box::pin(self.client.delete_owned(&self.path, self.token)),
             false => Box::pin(self.client.delete_in_background(&self.path, self.token)),
         }
+    }
+
+    /// Whether the server would have told of a change to the znode, and has not.
+    fn is_untouched(&mut self) -> bool {
+        let is_silent = |watch: &mut OneshotWatch| {
+            // The runtime would hide the event from a task that has done much without a pause.
+            let event = pin!(unconstrained(watch.wait()));
+            event
+                .poll(&mut Context::from_waker(Waker::noop()))
+                .is_pending()
+        };
+        self.client.state() == SessionState::Connected && self.guard.as_mut().is_some_and(is_silent)
     }
 
     /// Notes that the znode is gone, so that nothing is left to give up.
@@ -323,7 +348,9 @@ impl Hold {
 impl Drop for Hold {
     fn drop(&mut self) {
         if !self.is_released {
-            drop(self.delete());
+            // A look costs a round trip, in which the caller's next requests would overtake the deletion.
+            let looks_first = self.has_fixed_name && !self.is_untouched();
+            drop(self.delete(looks_first));
         }
     }
 }

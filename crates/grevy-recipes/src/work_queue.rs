@@ -7,8 +7,8 @@
 //! 4. To give the element back, delete the ephemeral znode. The servers do so when the session of
 //!    its consumer ends.
 //!
-//! Steps 3 and 4 first check that the ephemeral znode is still the consumer's own. They miss a znode
-//! that is replaced between the check and the deletion.
+//! Steps 3 and 4 leave the ephemeral znode alone if another consumer has replaced it. They miss a znode
+//! that is replaced within the last round trip.
 //!
 //! **Delivery.** An element is done *at least once*: a consumer that is lost while it works may
 //! have done some of the work, or all. While one consumer works on an element, no other gets it. As
@@ -18,7 +18,7 @@
 //! **Session loss.** Elements stay, and come back. If the answer to a put is lost, the error says
 //! so (`OutcomeUnknown`): the element may be in the queue or not, and is not put again.
 //!
-//! **Cost.** One write to put; two lists, three reads, a sync and two writes to take an element and
+//! **Cost.** One write to put; two lists, four reads, a sync and two writes to take an element and
 //! be done with it. The lists grow with the queue, so it should hold some thousands of elements at
 //! most.
 

@@ -233,6 +233,7 @@ async fn a_job_whose_znode_was_deleted_leaves_its_successor_alone() {
             let error = old.done().await.unwrap_err();
             assert!(error.is(grevy_client::ErrorCode::NoNode), "{error}");
         } else {
+            client.sync("/").await.unwrap();
             drop(old);
         }
         // A deletion in the background needs up to two round trips.
@@ -241,5 +242,17 @@ async fn a_job_whose_znode_was_deleted_leaves_its_successor_alone() {
         }
         assert!(new.verify().await.unwrap());
         new.done().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_dropped_job_is_the_next_one_to_take() {
+    let server = TestServer::new("job-dropped");
+    let queue = WorkQueue::new(&server.client().await, "/jobs");
+    for data in [b"first", b"later"] {
+        queue.put(data, Priority::NORMAL).await.unwrap();
+    }
+    for _ in 0..3 {
+        assert_eq!(queue.take().await.unwrap().data(), b"first");
     }
 }
