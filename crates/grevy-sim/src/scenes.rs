@@ -24,7 +24,9 @@ pub use passing::{
     Crash, change_broken_off, heir_that_stands_still, held_lock, passing_data, unreachable_heir,
 };
 pub use pauses::{counter_runs_out, rolling_restart};
-pub use removal::{WithoutVote, change_interrupted, leader_removed, vote_given_back};
+pub use removal::{
+    WithoutVote, change_half_heard, change_interrupted, leader_removed, vote_given_back,
+};
 pub use restore::{Failing, restored_while_running};
 pub use restored::{RestoredFrom, all_restored, restored_and_down};
 pub use room::full_together;

@@ -3,11 +3,11 @@
 use grevy_sim::Bug;
 use grevy_sim::scenes::{
     Absence, Deafness, Failing, Loss, Order, RestoredFrom, WithoutVote, all_restored, bare_quorum,
-    change_broken_off, change_interrupted, counter_runs_out, deaf_servers, emptied_and_down,
-    emptied_beside_strange_data, full_together, heir_that_stands_still, held_lock, lagging,
-    lagging_and_damaged, leader_cut_off, leader_removed, lost_for_good, one_becomes_three,
-    passing_data, restored_and_down, restored_while_running, rolling_restart, two_emptied,
-    unreachable_heir, vote_given_back, with_other_data,
+    change_broken_off, change_half_heard, change_interrupted, counter_runs_out, deaf_servers,
+    emptied_and_down, emptied_beside_strange_data, full_together, heir_that_stands_still,
+    held_lock, lagging, lagging_and_damaged, leader_cut_off, leader_removed, lost_for_good,
+    one_becomes_three, passing_data, restored_and_down, restored_while_running, rolling_restart,
+    two_emptied, unreachable_heir, vote_given_back, with_other_data,
 };
 use std::time::Duration;
 
@@ -268,6 +268,14 @@ fn a_vote_that_is_needed_can_be_given_back() {
 fn an_interrupted_change_leaves_one_configuration() {
     for seed in 1..=SEEDS {
         let outcome = change_interrupted(seed);
+        assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+    }
+}
+
+#[test]
+fn a_change_that_only_some_have_heard_of_loses_no_write() {
+    for seed in 1..=2 * SEEDS {
+        let outcome = change_half_heard(seed);
         assert!(outcome.violations.is_empty(), "{}", outcome.failure());
     }
 }

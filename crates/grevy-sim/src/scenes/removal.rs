@@ -6,6 +6,7 @@ use crate::client::Client;
 use crate::ensemble::Ensemble;
 use crate::operation::Operation;
 use crate::options::Options;
+use crate::partition::{self, Block};
 use crate::planted::Bug;
 use crate::random::Random;
 use crate::run::{Outcome, play};
@@ -161,6 +162,74 @@ pub fn change_interrupted(seed: u64) -> Outcome {
         }
         world.end();
     })
+}
+
+/// Gives two observers a vote or takes it, under many writes. One server after the other stops hearing the leader, which
+/// then dies and stays down for a while. No acknowledged write may be lost, whoever has heard of the change.
+pub fn change_half_heard(seed: u64) -> Outcome {
+    let mut options = changing(seed, 3);
+    (options.think, options.requests) = (1_000, 20_000);
+    if let Some(ensemble) = &mut options.ensemble {
+        ensemble.observers = 2;
+    }
+    play(options, |world| {
+        let operator = add_operator(world, seed);
+        let mut random = Random::new(seed);
+        let set_quiet = |world: &mut World, quiet| {
+            let clients = world.clients[..operator].iter_mut();
+            clients.for_each(|client| client.quiet = quiet);
+        };
+        for _ in 0..6 {
+            set_quiet(world, true);
+            await_or(world, "L1", "some servers do not serve", |world| {
+                world.servers.iter().all(|server| server.serves())
+            });
+            world.run_for(Duration::from_secs(1));
+            set_quiet(world, false);
+            world.run_for(Duration::from_millis(100));
+            let Some(at) = leader(world) else { continue };
+            let lines = [3, 4].map(|server| Ensemble::line(server, votes(world, server)));
+            let order = Operation::Reconfig {
+                joining: Some(lines.join(",")),
+                leaving: None,
+            };
+            ask(world, operator, &order);
+            deafen_in_turn(world, at, &mut random);
+            set_quiet(world, true);
+            world.servers[at].stays_down = true;
+            world.servers[at].kill(&mut world.ctx);
+            partition::mend_all(&mut world.ctx);
+            world.run_for(Duration::from_secs(4));
+            restart(world, at);
+        }
+        world.end();
+    })
+}
+
+/// Cuts the way from the leader to each other server, once that has some transactions of a change. Mostly the first
+/// gets nothing, the second only the change, and the rest a write behind it.
+fn deafen_in_turn(world: &mut World, leader: usize, random: &mut Random) {
+    let others = (0..world.servers.len()).filter(|server| *server != leader);
+    let mut count = |usual| match random.one_in(8) {
+        true => random.below(4) as i64,
+        false => usual,
+    };
+    let mut hearing: Vec<_> = others.zip([0, 1, 2, 2].map(&mut count)).collect();
+    let end = world.ctx.schedule.now() + Duration::from_millis(100);
+    while goes_on(world, end) {
+        hearing.retain(|&(server, count)| {
+            let peer = world.servers[server].node().map(|node| node.peer());
+            let has = peer.and_then(|it| Some(it.last().0 - it.members().proposed()?.version + 1));
+            let hears_on = has.unwrap_or(0) < count;
+            if !hears_on {
+                let mut block = Block::default();
+                block.quorum.insert((leader, server));
+                partition::begin(&mut world.ctx, block, 1_000_000);
+            }
+            hears_on
+        });
+        world.step();
+    }
 }
 
 /// Adds a client that changes the ensemble when a scene tells it to.
