@@ -91,6 +91,8 @@ pub(crate) struct Common {
     pub served_in: Epoch,
     /// Number of attempts to lead or to join that have run out of time since this server last served.
     pub overdue: u32,
+    /// The configuration that was proposed before the last truncation was ordered. The disk may refuse that.
+    pub proposed_before_truncation: Option<Arc<EnsembleMembers>>,
     /// Whether another server with data was expected to lead, and nobody has led. This process makes way
     /// for none any more.
     pub waited_in_vain: bool,

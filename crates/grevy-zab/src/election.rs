@@ -557,13 +557,13 @@ impl Election {
     }
 
     /// Whether this server may take up a round that is over here. A voter would lead others back
-    /// into it. A server without a vote in the configuration in force leads nobody, because it
+    /// into it. A server that is no candidate leads nobody, because it
     /// names nobody. But a proposed configuration may need its vote.
     fn may_go_back(&self) -> bool {
-        let is_voter = self.memberships.committed().is_voter(self.candidate.id);
+        let is_candidate = self.memberships.is_candidate(self.candidate.id);
         let waits = match self.is_in_doubt() {
             true => !self.trusts,
-            false => !is_voter && self.candidate.voter_status.votes(),
+            false => !is_candidate && self.candidate.voter_status.votes(),
         };
         waits && self.votes.is_empty()
     }
@@ -571,7 +571,7 @@ impl Election {
     /// This server's vote for itself, or for nobody.
     fn own_vote(&self) -> Vote {
         let me = self.candidate.id;
-        let votes = self.memberships.committed().is_voter(me) && !self.awaits_history();
+        let votes = self.memberships.is_candidate(me) && !self.awaits_history();
         let vote = self.candidate.vote(votes, self.round());
         match vote.leader == me && self.is_outdone(me) {
             true => Vote {

@@ -468,13 +468,15 @@ impl Learner {
     }
 
     /// Keeps all of the history, because it is part of the leader's.
-    fn keep(&mut self, common: &Common) -> Result<(), RoleEnded> {
+    fn keep(&mut self, common: &mut Common) -> Result<(), RoleEnded> {
         let last = common.history.last();
         if self.said < last {
             return Err(RoleEnded(
                 "the leader sent DIFF, but this server needs a snapshot".into(),
             ));
         }
+        // A Java leader's snapshot may have brought a proposed configuration without its transaction.
+        common.take_back_configuration(last);
         self.begin(last);
         Ok(())
     }
@@ -506,6 +508,7 @@ impl Learner {
             ));
         }
         common.history.truncate(to);
+        common.proposed_before_truncation = common.members.proposed().cloned();
         common.take_back_configuration(to);
         common.durable = common.durable.min(to);
         common.rewriting = true;
@@ -564,6 +567,12 @@ impl Learner {
             return Err(RoleEnded(format!(
                 "the leader sent transaction {zxid}, which does not follow {last}"
             )));
+        }
+        // Only an established leader proposes in its epoch. Servers with such a proposal must know which configuration is in
+        // force, even if UPTODATE never comes.
+        if zxid.epoch() == self.epoch {
+            let config = self.config.clone();
+            common.activate(config.filter(|config| config.version <= self.committed.0));
         }
         match &mut self.snapshot {
             Some(snapshot) => snapshot.behind.push(LogEntry { zxid, bytes: entry }),
@@ -699,8 +708,16 @@ impl Learner {
             let timeout = common.silence();
             common.output(Output::LinkTimeout { link, timeout });
         }
-        let committed = self.committed;
-        self.unacknowledged.retain(|zxid| *zxid > committed);
+        // Committed transactions need no acknowledgement, but the leader's time limit waits for the newest one of its epoch.
+        // A Java follower disconnects an observer that sends one.
+        let count = self
+            .unacknowledged
+            .partition_point(|it| *it <= self.committed);
+        let newest = self.unacknowledged.drain(..count).next_back();
+        let is_follower = self.kind == LearnerKind::Follower;
+        if let Some(newest) = newest.filter(|it| is_follower && it.epoch() == self.epoch) {
+            self.unacknowledged.push_front(newest);
+        }
     }
 
     /// Returns the connection if UPTODATE came on it too early, and can be handled now.
@@ -715,8 +732,11 @@ impl Learner {
         common.distrusted = false;
         self.send(common, Packet::Ack(Zxid::new(self.epoch, 0)));
         common.commit(self.committed.min(common.history.last()));
+        // NEWLEADER of a Java leader has the newest configuration, even if that is only proposed.
+        let committed = self.committed.max(Zxid::new(self.epoch, 0));
+        let is_proposed = |version: Zxid| version.epoch() == self.epoch && version > committed;
         let config = self.config.take();
-        common.activate(config);
+        common.activate(config.filter(|config| !is_proposed(Zxid(config.version))));
         self.acknowledge(common);
         let (leader, epoch) = (self.leader, self.epoch);
         common.output(Output::Became(match self.kind {

@@ -54,6 +54,20 @@ impl Memberships {
         newer
     }
 
+    /// The proposed membership, if a later transaction brings `next`. Only one is proposed at a time, so it is committed then.
+    pub(crate) fn committed_before(&self, next: &EnsembleMembers) -> Option<Arc<EnsembleMembers>> {
+        let before = self.proposed.clone();
+        before.filter(|before| !is_epochs(before) && before.version < next.version)
+    }
+
+    /// Whether `server` votes for itself at first. A voter without weight does so, too, which tells empty servers of its
+    /// history. It does not while a proposed membership gives it weight, because its vote for another may be needed.
+    pub(crate) fn is_candidate(&self, server: ServerId) -> bool {
+        let counts = |it: &EnsembleMembers| it.is_voter(server) && it.quorum.weight(server) > 0;
+        let gets_weight = !counts(&self.committed) && self.proposed.as_deref().is_some_and(counts);
+        self.committed.is_voter(server) && !gets_weight
+    }
+
     /// Puts a membership in force, unless it or a newer one is already (ZOOKEEPER-2212). Forgets a
     /// proposed one that is not newer. Returns whether it did.
     pub fn adopt(&mut self, membership: impl Into<Arc<EnsembleMembers>>) -> bool {

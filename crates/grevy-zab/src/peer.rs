@@ -261,6 +261,7 @@ impl Peer {
                 least_epoch: Epoch(0),
                 served_in: Epoch(0),
                 overdue: 0,
+                proposed_before_truncation: None,
                 waited_in_vain: false,
                 connected: BTreeMap::new(),
                 rewriting: false,

@@ -140,3 +140,20 @@ fn a_lost_report_is_repeated_for_a_session_whose_connection_has_ended() {
     });
     assert_eq!(is_open, [true, false]);
 }
+
+#[test]
+fn a_follower_that_joined_during_the_last_write_is_kept() {
+    let (mut cluster, [leader, follower, _]) = started(|_| {});
+    let client = open(&mut cluster, leader);
+    cluster.finish_all();
+    cluster.stuck.insert(follower);
+    cluster.isolate(follower, true);
+    cluster.isolate(follower, false);
+    cluster.run_for(TICK);
+    cluster.create(leader, client, "/last");
+    cluster.finish_all();
+    cluster.stuck.clear();
+    cluster.run_for(Duration::from_secs(5));
+    let notes = cluster.notes().join("\n");
+    assert!(!notes.contains("has not acknowledged"), "{notes}");
+}

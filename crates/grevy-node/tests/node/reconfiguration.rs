@@ -29,6 +29,33 @@ fn serving(seed: u64, several_addresses: bool) -> (Cluster, usize, ClientId) {
     (cluster, leader, client)
 }
 
+/// Starts three voters and some observers. Returns the leader and a client of it, with nothing under way.
+fn growing(observers: usize, seed: u64) -> (Cluster, usize, ClientId) {
+    let mut cluster = Cluster::new(3, observers, seed);
+    let (leader, client) = start_changeable(&mut cluster);
+    (cluster, leader, client)
+}
+
+fn start_changeable(cluster: &mut Cluster) -> (usize, ClientId) {
+    cluster.reconfig = true;
+    cluster.configure(|config| {
+        config.prepare.reconfig = true;
+        config.prepare.skip_acl = true;
+    });
+    cluster.start_all();
+    cluster.all_serve(SECONDS);
+    let leader = cluster.leader().unwrap();
+    let client = cluster.connect(leader);
+    cluster.finish_all();
+    (leader, client)
+}
+
+/// The lines that give these servers a vote.
+fn voters(servers: &[usize]) -> String {
+    let line = |at| format!("server.{0}=host{0}:2888:3888:participant;2181", at + 1);
+    servers.iter().map(line).collect::<Vec<_>>().join(",")
+}
+
 fn join(cluster: &mut Cluster, leader: usize, client: ClientId, joining: &str) -> Xid {
     change(cluster, leader, client, Some(joining), None)
 }
@@ -274,21 +301,10 @@ fn several_addresses_are_for_those_who_have_enabled_them() {
 #[test]
 fn a_write_behind_a_reconfiguration_outlives_the_leader_if_it_was_acknowledged() {
     for seed in 1..10 {
-        let mut cluster = Cluster::new(3, 2, seed);
-        cluster.reconfig = true;
-        cluster.configure(|config| {
-            config.prepare.reconfig = true;
-            config.prepare.skip_acl = true;
-        });
-        cluster.start_all();
-        cluster.all_serve(SECONDS);
-        let leader = cluster.leader().unwrap();
-        let client = cluster.connect(leader);
-        cluster.finish_all();
-        let line = |id| format!("server.{id}=host{id}:2888:3888:participant;2181");
+        let (mut cluster, leader, client) = growing(2, seed);
         cluster.stuck.extend([3, 4]);
         cluster.behind.insert((leader + 1) % 3);
-        join(&mut cluster, leader, client, &[4, 5].map(line).join(","));
+        join(&mut cluster, leader, client, &voters(&[3, 4]));
         cluster.finish_all();
         cluster.behind.insert((leader + 2) % 3);
         let write = cluster.create(leader, client, "/behind");
@@ -307,4 +323,97 @@ fn a_write_behind_a_reconfiguration_outlives_the_leader_if_it_was_acknowledged()
             "{seed}"
         );
     }
+}
+
+/// Has a server leave its leader, find it again, and read no further message.
+fn begin_to_rejoin(cluster: &mut Cluster, at: usize) {
+    cluster.isolate(at, true);
+    cluster.isolate(at, false);
+    let joins = |c: &Cluster| matches!(c.part(at), Some(Part::Joining { .. }));
+    cluster.run_within("it joins", SECONDS, joins);
+    cluster.behind.insert(at);
+}
+
+/// Lets a joining server get all packets before UPTODATE, and kills its leader.
+fn lose_leader_before_uptodate(cluster: &mut Cluster, at: usize, leader: usize) {
+    cluster.behind.remove(&at);
+    cluster.stuck.insert(at);
+    cluster.finish_all();
+    cluster.isolate(leader, true);
+    cluster.kill(leader);
+    cluster.stuck.clear();
+}
+
+#[test]
+fn a_new_voter_that_was_still_joining_helps_to_elect_the_next_leader() {
+    let (mut cluster, leader, client) = growing(1, 1);
+    begin_to_rejoin(&mut cluster, 3);
+    cluster.stuck.insert(leader);
+    join(&mut cluster, leader, client, &voters(&[3]));
+    cluster.finish_all();
+    cluster.behind.extend([1, 2].map(|it| (leader + it) % 3));
+    cluster.stuck.clear();
+    cluster.finish_all();
+    cluster.create(leader, client, "/behind");
+    lose_leader_before_uptodate(&mut cluster, 3, leader);
+    cluster.behind.clear();
+    cluster.run_until("another leader", SECONDS, |c| c.leader().is_some());
+}
+
+/// Two followers are replaced by the observers, and come back with the next change. One of the followers joins meanwhile.
+#[test]
+fn a_joining_server_skips_no_configuration() {
+    let (mut cluster, leader, client) = growing(2, 1);
+    let [slow, other] = [1, 2].map(|it| (leader + it) % 3);
+    begin_to_rejoin(&mut cluster, slow);
+    cluster.stuck.extend([3, 4]);
+    let old = format!("{},{}", slow + 1, other + 1);
+    change(
+        &mut cluster,
+        leader,
+        client,
+        Some(&voters(&[3, 4])),
+        Some(&old),
+    );
+    cluster.finish_all();
+    cluster.behind.insert(other);
+    cluster.stuck.clear();
+    cluster.finish_all();
+    cluster.behind.extend([3, 4]);
+    let back = voters(&[slow, other]);
+    change(&mut cluster, leader, client, Some(&back), Some("4,5"));
+    lose_leader_before_uptodate(&mut cluster, slow, leader);
+    cluster.behind = [3, 4].into();
+    cluster.run_for(SECONDS);
+    assert_eq!(cluster.leader(), None, "servers 4 and 5 may have a leader");
+    cluster.behind.clear();
+    cluster.run_until("another leader", SECONDS, |c| c.leader().is_some());
+}
+
+#[test]
+fn a_voter_that_is_about_to_get_a_weight_votes_for_another() {
+    let line = |id| format!("server.{id}=host{id}:2888:3888:participant;2181");
+    let with = |weight| {
+        let rest = ["group.1=1:2:3:4".into(), format!("weight.4={weight}")];
+        [&[1, 2, 3, 4].map(line)[..], &rest].concat()
+    };
+    let mut cluster = Cluster::new(4, 0, 1);
+    let first = EnsembleMembers::parse(&with(0).join("\n")).unwrap();
+    cluster
+        .own_members
+        .extend((0..4).map(|at| (at, first.clone())));
+    let (leader, client) = start_changeable(&mut cluster);
+    cluster.stuck.extend((0..4).filter(|at| *at != leader));
+    let reconfig = Reconfig {
+        joining: Nullable(None),
+        leaving: Nullable(None),
+        members: Nullable(Some(with(1).join(",").into())),
+        config_id: -1,
+    };
+    cluster.request(leader, client, OpCode::Reconfig, &reconfig.to_bytes());
+    cluster.finish_all();
+    cluster.isolate(leader, true);
+    cluster.kill(leader);
+    cluster.stuck.clear();
+    cluster.run_until("another leader", SECONDS, |c| c.leader().is_some());
 }

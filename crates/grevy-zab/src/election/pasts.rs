@@ -171,7 +171,7 @@ impl Election {
         voters.retain(|voter| !self.is_lost(*voter));
         let tells = |voter| Some((voter, self.told(voter).filter(|past| past.end.is_some())?));
         let told = voters.into_iter().map(tells).collect::<Option<_>>()?;
-        // Of equal histories, one with a weight comes first. No other server may lead.
+        // A server with a weight comes first among equal histories, because no other one may lead.
         let quorum = &self.memberships.committed().quorum;
         let rank = |it: &Vote| (it.epoch, it.zxid, quorum.weight(it.leader) > 0, it.leader);
         let mut best: Option<Vote> = None;

@@ -419,9 +419,8 @@ impl Leader {
         // configuration: these are refused until the leader is established.
         let may_know = common.members.proposed().is_some() && voter.is_some();
         // A future voter cannot be elected. If it has only entered a later epoch, barring it would stop every leader.
-        let in_force = common.members.committed();
-        let has_nothing_more =
-            voter.is_some_and(|voter| !in_force.is_voter(voter)) && last <= self.began_with.1;
+        let has_nothing_more = voter.is_some_and(|voter| !common.members.is_candidate(voter))
+            && last <= self.began_with.1;
         if let Some(current) = current
             && (self.phase == Phase::Accepting || (self.phase < Phase::Broadcast && may_know))
             && (current, last) > self.began_with

@@ -257,3 +257,40 @@ fn a_server_with_an_incomplete_history_asks_for_a_snapshot() {
     let mut peer = incomplete(at(1, 1), at(1, 5));
     assert_eq!(said(&promise(&mut peer, 3, LINK)), [Zxid::ZERO]);
 }
+
+fn configuration(version: Zxid) -> Arc<EnsembleMembers> {
+    let text = format!("server.1=a:1:2\nserver.2=b:1:2\nversion={:x}", version.0);
+    Arc::new(EnsembleMembers::parse(&text).unwrap())
+}
+
+#[test]
+fn a_refused_truncation_leaves_the_proposed_configuration_of_the_log() {
+    let mut peer = follower(at(1, 3), at(1, 7), 2, LINK);
+    peer.configuration_proposed(Time(0), configuration(at(1, 6)));
+    peer.handle_packet(Time(0), LINK, Packet::Trunc(at(1, 5)));
+    peer.configuration_proposed(Time(0), configuration(at(2, 1)));
+    peer.truncation_refused(Time(0), at(1, 7), "no snapshot leads there");
+    assert_eq!(peer.members().proposed(), Some(&configuration(at(1, 6))));
+}
+
+#[test]
+fn a_proposed_configuration_beyond_the_log_is_forgotten_at_a_diff() {
+    let mut peer = follower(at(1, 3), at(1, 7), 2, LINK);
+    peer.configuration_proposed(Time(0), configuration(at(1, 8)));
+    peer.handle_packet(Time(0), LINK, Packet::Diff(at(1, 7)));
+    assert_eq!(peer.members().proposed(), None);
+}
+
+/// A Java leader tells its newest configuration, even if that is only proposed.
+#[test]
+fn uptodate_puts_no_outstanding_configuration_in_force() {
+    for (version, is_in_force) in [(at(2, 0), true), (at(2, 1), false)] {
+        let mut peer = follower(at(1, 3), at(1, 7), 2, LINK);
+        let (zxid, config) = (at(2, 0), format!("{}", configuration(version)).into());
+        peer.handle_packet(Time(0), LINK, Packet::Diff(at(1, 7)));
+        peer.handle_packet(Time(0), LINK, Packet::NewLeader { zxid, config });
+        save(&mut peer);
+        peer.handle_packet(Time(0), LINK, Packet::UpToDate);
+        assert_eq!(peer.members().committed().version == version.0, is_in_force);
+    }
+}

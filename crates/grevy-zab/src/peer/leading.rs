@@ -141,6 +141,8 @@ impl Peer {
     /// Notes a transaction with a new configuration in the history of this learner.
     pub fn configuration_proposed(&mut self, now: Time, membership: Arc<EnsembleMembers>) {
         let version = membership.version;
+        let before = self.common.members.committed_before(&membership);
+        self.common.activate(before);
         self.common.propose_configuration(membership);
         if let Role::Learning(learner) = &mut self.role
             && let Some((zxid, leader)) = learner.activates.take_if(|(zxid, _)| zxid.0 == version)

@@ -70,6 +70,8 @@ impl Peer {
         self.common.distrusted = true;
         self.common.history.restart(last);
         self.common.durable = last;
+        let proposed = self.common.proposed_before_truncation.take();
+        self.common.replace_configuration(proposed);
         match self.role {
             Role::Learning(_) => self.look(now, why.into()),
             _ => self.try_elect(now),
