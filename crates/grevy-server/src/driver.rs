@@ -231,7 +231,6 @@ impl Driver {
         outbox::send_soon(after.links);
         if after.drops_clients {
             for client in self.clients.all() {
-                client.wire().conn.close(CloseReason::NotServing);
                 client.send_now();
             }
         } else if after.wakes_clients {

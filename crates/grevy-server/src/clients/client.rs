@@ -205,6 +205,8 @@ impl Wire {
     /// Moves the unsent output to a buffer of its own size, if the present one is far too large for it.
     fn drop_sent(&mut self) {
         let buffer = self.conn.buffer();
+        // A connection that is cut off drops its output, of which a part may be sent.
+        self.sent = self.sent.min(buffer.len());
         // Sending has not reached the tail if there are pieces before it.
         let sent = buffer.only_tail().map_or(0, |_| self.sent);
         let tail = buffer.tail();
@@ -568,6 +570,16 @@ mod tests {
         let header = [1, OpCode::SetData.wire()].map(|number| number.to_bytes());
         conn.handle_frame(&[header.concat(), vec![0; 500_000]].concat(), view);
         conn
+    }
+
+    /// With TLS, records of the old output may still wait for the socket.
+    #[test]
+    fn output_that_is_dropped_while_a_part_was_sent_leaves_nothing_to_move() {
+        let mut wire = Wire::new(with_long_write(), Time(0));
+        wire.sent = wire.conn.buffer().len();
+        *wire.conn.buffer() = Default::default();
+        wire.drop_sent();
+        assert_eq!((wire.sent, wire.unsent()), (0, 0));
     }
 
     #[test]

@@ -8,7 +8,9 @@ use crate::peers::quorum::Link;
 use crate::storage::log_queue::LogItem;
 use crate::tree_lock::Applying;
 use grevy_node::noted::Noted;
-use grevy_node::{Exclusive, Node, Now, Output, Part, PeerOutput, Service, Shell, Tally};
+use grevy_node::{
+    CloseReason, Exclusive, Node, Now, Output, Part, PeerOutput, Service, Shell, Tally,
+};
 use grevy_tree::Tree;
 use parking_lot::MutexGuard;
 use std::sync::Arc;
@@ -197,7 +199,14 @@ impl Call<'_> {
                     audit.changes(vec![change]);
                 }
             }
-            Output::DropClients => self.after.drops_clients = true,
+            Output::DropClients => {
+                // The next outputs may open the service or replace the tree. No read of these connections must follow.
+                self.clients.release();
+                for client in driver.clients.all() {
+                    client.wire().conn.close(CloseReason::NotServing);
+                }
+                self.after.drops_clients = true;
+            }
             Output::Restored(zxid) => {
                 driver.restored.send_replace(zxid);
             }

@@ -131,12 +131,17 @@ fn each<T: Send>(
     let mine = membership.members.get(&me);
     let ask = &ask;
     thread::scope(|scope| {
-        let asked: Vec<_> = others
-            .map(|(id, member)| (*id, scope.spawn(move || ask(mine, member))))
-            .collect();
+        let start = |member| thread::Builder::new().spawn_scoped(scope, move || ask(mine, member));
+        let asked: Vec<_> = others.map(|(id, member)| (*id, start(member))).collect();
         let answers = asked.into_iter().map(|(id, thread)| {
             let crashed = |_| Err("the question crashed".to_owned());
-            (id, thread.join().unwrap_or_else(crashed))
+            let answer = match thread {
+                Ok(thread) => thread.join().unwrap_or_else(crashed),
+                Err(error) => Err(format!(
+                    "no thread can be started to ask it: {error}; raise the limit of processes"
+                )),
+            };
+            (id, answer)
         });
         answers.collect()
     })

@@ -41,20 +41,33 @@ pub(super) fn for_each_chunk<E: From<SourceError>>(
 
 fn read_all<E: From<SourceError>>(
     mut source: Source,
-    may_read_ahead: bool,
+    mut may_read_ahead: bool,
     mut take: impl FnMut(&[u8]) -> Result<(), E>,
 ) -> Result<(), E> {
     let mut piece = Vec::new();
-    while !may_read_ahead || source.is_at_hand() {
+    loop {
+        if may_read_ahead && !source.is_at_hand() {
+            if read_ahead(&mut source, &mut take)? {
+                return Ok(());
+            }
+            may_read_ahead = false;
+        }
         if !source.read(&mut piece, PIECE)? {
             return Ok(());
         }
         take(&piece)?;
     }
+}
+
+/// Has another thread read the rest. Returns `false` if the system refuses that thread.
+fn read_ahead<E: From<SourceError>>(
+    source: &mut Source,
+    take: &mut impl FnMut(&[u8]) -> Result<(), E>,
+) -> Result<bool, E> {
     thread::scope(|scope| {
         let (full_tx, full_rx) = mpsc::sync_channel(AHEAD);
         let (empty_tx, empty_rx) = mpsc::channel::<Vec<u8>>();
-        scope.spawn(move || {
+        let started = thread::Builder::new().spawn_scoped(scope, move || {
             loop {
                 let mut chunk = empty_rx.try_recv().unwrap_or_default();
                 let (item, last) = match source.read(&mut chunk, CHUNK) {
@@ -74,7 +87,7 @@ fn read_all<E: From<SourceError>>(
             // The reader may have come to the end already.
             let _ = empty_tx.send(chunk);
         }
-        Ok(())
+        Ok(started.is_ok())
     })
 }
 
