@@ -3,7 +3,7 @@
 
 use super::history::{FOLDER, History, Piece};
 use super::place::Place;
-use super::trail;
+use super::trail::{self, Doubt};
 use crate::exit::Failure;
 use grevy_proto::Zxid;
 use grevy_storage::names::Name;
@@ -51,21 +51,36 @@ pub fn delete_old(place: &Place, keep: usize, newest: &str) -> Result<Pruned, Fa
     kept.extend(old.split_off((old.len() + 1).saturating_sub(keep)));
     let since = kept.iter().map(|backup| backup.written).min();
     let since = since.unwrap_or(newest.written);
-    let next = kept.iter().min().unwrap_or(&newest);
-    while let Some(backup) = old.pop() {
-        let doubt = trail::doubt(place, [&backup, next, &newest], since);
-        // The new backup is done. An error here must not look as if it had failed.
-        if let Some(why) = doubt.unwrap_or_else(|failure| Some(failure.message)) {
+    let first_kept = kept.iter().min().unwrap_or(&newest).clone();
+    // A backup goes only after the one before it was compared with it.
+    let mut goes: Option<Backup> = None;
+    loop {
+        let next = goes.as_ref().unwrap_or(&first_kept);
+        let doubt = old.last().and_then(|backup| {
+            let doubt = trail::doubt(place, [backup, next, &newest], since);
+            // The new backup is done. An error here must not look as if it had failed.
+            Some((backup, doubt.unwrap_or_else(|it| Some(it.into()))?))
+        });
+        match goes {
+            Some(next) if doubt.as_ref().is_some_and(|(_, it)| it.needs_next) => kept.push(next),
+            Some(Backup { name, .. }) => {
+                place.delete(&name)?;
+                pruned.deleted.insert(0, name);
+            }
+            None => {}
+        }
+        if let Some((backup, Doubt { why, .. })) = doubt {
             pruned.warning = Some(format!(
                 "{} and older backups were not deleted: {why}. If the ensemble has lost data, restore one \
                  of them. If not, delete them by hand when nobody needs them any more",
                 place.show(&backup.name)
             ));
-            old.push(backup);
             break;
         }
-        place.delete(&backup.name)?;
-        pruned.deleted.insert(0, backup.name);
+        goes = old.pop();
+        if goes.is_none() {
+            break;
+        }
     }
     kept.append(&mut old);
     let pieces = place.list(FOLDER)?.into_iter();

@@ -12,6 +12,23 @@ use std::collections::HashMap;
 use std::fs::File;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
+/// A reason to keep a backup.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Doubt {
+    pub why: String,
+    /// Whether the next backup has to stay, too: it alone shows the loss, or was not compared yet.
+    pub needs_next: bool,
+}
+
+impl From<Failure> for Doubt {
+    fn from(failure: Failure) -> Self {
+        Self {
+            why: failure.message,
+            needs_next: true,
+        }
+    }
+}
+
 /// Returns why something of the backup `older` may be lost in the `newest` one. After a restore, nothing
 /// is: somebody has chosen that state. But all kept backups have to be later than the restore. The
 /// oldest of them was written at `since`. `next` is the backup right after `older`: later writes may hide a loss that it shows.
@@ -19,10 +36,12 @@ pub fn doubt(
     place: &Place,
     [older, next, newest]: [&Backup; 3],
     since: Timestamp,
-) -> Result<Option<String>, Failure> {
+) -> Result<Option<Doubt>, Failure> {
     if newest.zxid < older.zxid {
-        let text = format!("the newest backup ends earlier, at {}", newest.zxid);
-        return Ok(Some(text));
+        return Ok(Some(Doubt {
+            why: format!("the newest backup ends earlier, at {}", newest.zxid),
+            needs_next: false,
+        }));
     }
     let mut known = HashMap::new();
     let read = each_znode(place, &older.name, &mut |znode, stat| {
@@ -30,7 +49,7 @@ pub fn doubt(
     });
     // It may be damaged, in a store's archive, or deleted by another process.
     if let Err(failure) = read {
-        return Ok(Some(failure.message));
+        return Ok(Some(failure.into()));
     }
     if known.is_empty() {
         return Ok(None);
@@ -66,7 +85,10 @@ pub fn doubt(
         (true, true) => "the newest backup has older states of its znodes",
         (false, _) => "the newest backup has none of its znodes",
     };
-    Ok(Some(why.to_owned()))
+    Ok(Some(Doubt {
+        why: why.to_owned(),
+        needs_next: is_akin && !is_behind,
+    }))
 }
 
 /// The numbers of a znode that never fall.
@@ -125,6 +147,7 @@ fn each_znode(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::backup::prune::delete_old;
     use crate::backup::rebuild::write;
     use crate::backup::scratch::Scratch;
     use crate::files::replay::config;
@@ -207,7 +230,7 @@ mod tests {
                 doubt(&place, [&older, &newest, &newest], newest.written).expect("it can be read");
             match expected {
                 Some(expected) => {
-                    assert!(why.is_some_and(|why| why.contains(expected)), "{after:?}")
+                    assert!(why.is_some_and(|it| it.why.contains(expected)), "{after:?}")
                 }
                 None => assert_eq!(why, None, "{after:?}"),
             }
@@ -219,15 +242,28 @@ mod tests {
     }
 
     #[test]
-    fn a_loss_that_later_writes_have_covered_is_noticed() {
-        let before = [(1, 1, "+/a"), (1, 2, "+/a/b"), (1, 3, "+/a/c")];
-        let came_back = [before[0], (2, 1, "+/a/d")];
-        let later = [&came_back[..], &[(2, 2, "+/a/e"), (2, 3, "+/a/f")]].concat();
+    fn a_loss_that_later_writes_have_covered_keeps_the_last_good_backup() {
         let scratch = Scratch::new().expect("a directory for the test");
         let place = Place::Folder(scratch.path().to_owned());
-        let [older, next, newest] =
-            [&before[..], &came_back, &later].map(|it| backup(&place, 0, it));
-        let why = doubt(&place, [&older, &next, &newest], newest.written).expect("it can be read");
-        assert!(why.is_some_and(|why| why.contains("the next backup has older states")));
+        let good = backup(
+            &place,
+            0,
+            &[(1, 1, "+/a"), (1, 2, "+/a/b"), (1, 3, "+/a/c")],
+        );
+        // The servers come back without the children. From the second new one on, nothing shows that.
+        let mut steps = vec![(1, 1, "+/a")];
+        for (counter, step) in (1..).zip(["+/a/d", "+/a/e", "+/a/f", "+/a/g", "+/a/h"]) {
+            steps.push((2, counter, step));
+            let newest = backup(&place, 0, &steps);
+            let pruned = delete_old(&place, 2, &newest.name).expect("it can be read");
+            assert_eq!(pruned.warning.is_some(), counter > 1, "{counter}");
+        }
+        let left = place.list("").expect("it can be listed");
+        assert!(left.iter().any(|item| item.name == good.name));
+        assert_eq!(
+            left.len(),
+            4,
+            "the good one, the next one, and two new ones"
+        );
     }
 }
