@@ -156,7 +156,7 @@ impl Client {
         self.keep_deleting(path, czxid, self.delete(path, None))
     }
 
-    /// As [`delete_in_background`](Self::delete_in_background), for a name that others use, too.
+    /// Deletes like [`delete_in_background`](Self::delete_in_background), for a name that others use, too.
     /// Even the first attempt checks that the znode is still the one of `czxid`. That costs a round
     /// trip, so later requests may overtake the deletion.
     ///

@@ -43,7 +43,7 @@ pub struct Hold {
     token: Zxid,
     /// Whether a later holder's znode may have the same name.
     has_fixed_name: bool,
-    /// For such a name: a watch that fires if anybody touches the znode.
+    /// A watch that fires if anybody touches a znode with such a name.
     guard: Option<OneshotWatch>,
     is_released: bool,
 }
@@ -87,7 +87,7 @@ impl Hold {
     pub(crate) async fn create_at(client: &Client, path: &str, data: &[u8]) -> Result<Self, Error> {
         let created = client.create_owned(path, data, &endless()).await?;
         let mut hold = Self::new(client, created, true);
-        // Without the watch, the deletion looks at the znode first.
+        // The deletion looks at the znode first if there is no watch.
         if let Ok((Some(stat), watch)) = client.exists_and_watch(path).await
             && stat.czxid == hold.token
         {

@@ -556,7 +556,7 @@ impl Election {
         votes && self.memberships.is_voter(self.candidate.id)
     }
 
-    /// Whether this server may take up a round that is over here. A voter would lead others back
+    /// Whether this server may take up a round that is over here. A candidate would lead others back
     /// into it. A server that is no candidate leads nobody, because it
     /// names nobody. But a proposed configuration may need its vote.
     fn may_go_back(&self) -> bool {

@@ -568,7 +568,7 @@ impl Learner {
                 "the leader sent transaction {zxid}, which does not follow {last}"
             )));
         }
-        // Only an established leader proposes in its epoch. Servers with such a proposal must know which configuration is in
+        // A leader proposes in its epoch only once it is established. Servers with such a proposal must know which configuration is in
         // force, even if UPTODATE never comes.
         if zxid.epoch() == self.epoch {
             let config = self.config.clone();

@@ -96,7 +96,7 @@ impl Voters {
     ) -> bool {
         let missing = self.servers.intersection(in_force).copied();
         let missing: BTreeSet<ServerId> = missing.filter(|server| !brings(*server)).collect();
-        // Their files may have been changed to fewer voters while the server that tells this was down.
+        // Operators may have removed voters from the files while the server that tells this was down.
         let enough = self.enough.min(in_force.len() / 2 + 1);
         missing.len() < enough || missing.into_iter().all(empty)
     }

@@ -572,7 +572,7 @@ mod tests {
         conn
     }
 
-    /// With TLS, records of the old output may still wait for the socket.
+    /// TLS records of the old output may still wait for the socket.
     #[test]
     fn output_that_is_dropped_while_a_part_was_sent_leaves_nothing_to_move() {
         let mut wire = Wire::new(with_long_write(), Time(0));

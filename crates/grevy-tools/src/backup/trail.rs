@@ -73,12 +73,11 @@ pub fn doubt(
                 .get(&znode)
                 .is_some_and(|it| Age::of(stat).is_behind(it));
         });
-        // A backup that cannot be read shows no loss. It gets its own warning in its turn.
-        read.is_ok() && is_behind
+        read.map(|()| is_behind)
     };
     let why = match (is_akin, is_behind) {
         _ if is_restored => return Ok(None),
-        (true, false) if next != newest && is_next_behind() => {
+        (true, false) if next != newest && is_next_behind()? => {
             "the next backup has older states of its znodes"
         }
         (true, false) => return Ok(None),
