@@ -14,7 +14,6 @@ use crate::znode::Znode;
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
-use grevy_proto::Acl;
 
 /// Znodes that every server has. Only the root's data and access control list are restored.
 const BUILT_IN: [&str; 3] = ["/zookeeper", "/zookeeper/config", "/zookeeper/quota"];
@@ -191,8 +190,8 @@ fn data_len(znode: &Znode<'_>) -> usize {
     znode.data().map_or(0, <[u8]>::len)
 }
 
-/// Bytes that the entries of the znode's access control list take in a transaction.
+/// Bytes that the entries of the znode's access control list take in a transaction, at least.
 fn acl_len(znode: &Znode<'_>) -> usize {
-    let len = |entry: &Acl| ENTRY_LEN + entry.id.scheme.len() + entry.id.id.len();
-    znode.acl().iter().map(len).sum()
+    let list = znode.access();
+    list.len() * ENTRY_LEN + list.names_len()
 }

@@ -147,8 +147,8 @@ impl Connection {
             return self.answer_behind(view);
         }
         // Reads behind a failed sync would get an old state, and many clients never look at a sync's result.
-        let is_last_sync = request.op == OpCode::Sync && !self.unanswered.begins_with_read();
-        if code == ErrorCode::ConnectionLoss && !is_last_sync {
+        let is_lone_sync = request.op == OpCode::Sync && !self.unanswered.begins_with_read();
+        if code == ErrorCode::ConnectionLoss && !is_lone_sync {
             return self.close(CloseReason::RequestLost);
         }
         let zxid = view.tree.last_zxid();
