@@ -16,7 +16,7 @@ mod sessions;
 mod strange;
 
 pub use aside::{lagging, with_other_data};
-pub use bare::{Absence, bare_quorum};
+pub use bare::{Absence, bare_quorum, frozen_before_newleader};
 pub use cut_off::leader_cut_off;
 pub use growth::{Order, emptied_and_down, one_becomes_three, two_emptied};
 pub use lost::lost_for_good;

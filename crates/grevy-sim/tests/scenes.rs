@@ -4,10 +4,11 @@ use grevy_sim::Bug;
 use grevy_sim::scenes::{
     Absence, Deafness, Failing, Loss, Order, RestoredFrom, WithoutVote, all_restored, bare_quorum,
     change_broken_off, change_half_heard, change_interrupted, counter_runs_out, deaf_servers,
-    emptied_and_down, emptied_beside_strange_data, full_together, heir_that_stands_still,
-    held_lock, lagging, lagging_and_damaged, leader_cut_off, leader_removed, lost_for_good,
-    one_becomes_three, passing_data, restored_and_down, restored_while_running, rolling_restart,
-    two_emptied, unreachable_heir, vote_given_back, with_other_data,
+    emptied_and_down, emptied_beside_strange_data, frozen_before_newleader, full_together,
+    heir_that_stands_still, held_lock, lagging, lagging_and_damaged, leader_cut_off,
+    leader_removed, lost_for_good, one_becomes_three, passing_data, restored_and_down,
+    restored_while_running, rolling_restart, two_emptied, unreachable_heir, vote_given_back,
+    with_other_data,
 };
 use std::time::Duration;
 
@@ -33,6 +34,15 @@ fn a_bare_quorum_finds_a_leader_long_before_the_init_limit() {
             let failure = outcome.failure();
             assert!(outcome.violations.is_empty(), "{absence:?} {failure}");
         }
+    }
+}
+
+#[test]
+fn a_leader_that_freezes_before_newleader_is_replaced_long_before_the_init_limit() {
+    for seed in 1..=SEEDS {
+        let outcome = frozen_before_newleader(seed);
+        assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+        assert_eq!(outcome.counts.of("frozen before NEWLEADER"), 1, "{seed}");
     }
 }
 

@@ -16,6 +16,7 @@ use crate::membership::EnsembleMembers;
 use crate::output::{LinkId, Output, Part};
 use crate::past::{Holds, Lost, Past, Voters, Written, differ, lost_in};
 use crate::peer::report::Phase as Reported;
+use crate::time::Time;
 use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::String;
@@ -81,6 +82,8 @@ pub(crate) struct Learner {
     healed: bool,
     /// Whether another voter has looked for a leader while this server joins.
     is_needed: bool,
+    /// Since when this server waits for the leader's history although it is needed.
+    kept_since: Option<Time>,
 }
 
 #[derive(Debug)]
@@ -153,6 +156,7 @@ impl Learner {
             is_established: false,
             healed: false,
             is_needed: false,
+            kept_since: None,
         }
     }
 
@@ -251,11 +255,23 @@ impl Learner {
         }
     }
 
-    /// Sets how long the leader may be silent while this server joins. A leader may take long to begin a transfer, but it may
-    /// also be frozen. ZooKeeper's leaders always get `initLimit`, because they load their data first.
+    /// Starts or ends the time for which a Grevy leader may keep this server waiting while another voter needs it.
+    pub fn note_wait(&mut self, common: &Common, now: Time) {
+        let waits = self.phase == Phase::Promised && self.is_needed;
+        let is_kept = waits && common.is_grevy(self.dials());
+        self.kept_since = is_kept.then(|| self.kept_since.unwrap_or(now));
+    }
+
+    /// When this server leaves a leader that sends only pings.
+    pub fn gives_up_at(&self, common: &Common) -> Option<Time> {
+        Some(self.kept_since? + common.agreement())
+    }
+
+    /// Sets how long the leader may be silent while this server joins. A Grevy leader sends pings from LEADERINFO on, except inside a
+    /// snapshot. A snapshot gets `initLimit`, unless this server is needed. ZooKeeper's leaders always do, because they load their data first.
     fn limit_silence(&self, common: &mut Common) {
         let is_grevy = common.is_grevy(self.dials());
-        let timeout = match is_grevy && (self.phase == Phase::Introduced || self.is_needed) {
+        let timeout = match is_grevy && (self.snapshot.is_none() || self.is_needed) {
             true => common.agreement(),
             false => common.timing.init,
         };
@@ -279,13 +295,11 @@ impl Learner {
                 common.leader_has_dialect = dialect;
                 common.leader_confirms = confirms;
                 self.compare_histories(common, epoch, history)?;
-                self.promise(common, epoch)?;
-                self.limit_silence(common);
-                Ok(())
+                self.promise(common, epoch)
             }
             (Phase::Promised, Packet::Diff(_)) => self.keep(common),
             (Phase::Promised, Packet::Trunc(to)) => self.truncate(common, to),
-            (Phase::Promised, Packet::Snap(zxid)) => self.expect_snapshot(zxid),
+            (Phase::Promised, Packet::Snap(zxid)) => self.expect_snapshot(common, zxid),
             (phase, Packet::Proposal { zxid, entry }) if phase >= Phase::Synchronising => {
                 self.receive(common, zxid, entry)
             }
@@ -517,7 +531,7 @@ impl Learner {
         Ok(())
     }
 
-    fn expect_snapshot(&mut self, zxid: Zxid) -> Result<(), RoleEnded> {
+    fn expect_snapshot(&mut self, common: &mut Common, zxid: Zxid) -> Result<(), RoleEnded> {
         if zxid < Zxid::ZERO || zxid.epoch() > self.epoch {
             return Err(RoleEnded(format!(
                 "the leader of epoch {} sent a snapshot of {zxid}, which it cannot have",
@@ -530,6 +544,7 @@ impl Learner {
             behind: Vec::new(),
         });
         self.begin(zxid);
+        self.limit_silence(common);
         Ok(())
     }
 
@@ -571,8 +586,7 @@ impl Learner {
         // A leader proposes in its epoch only once it is established. Servers with such a proposal must know which configuration is in
         // force, even if UPTODATE never comes.
         if zxid.epoch() == self.epoch {
-            let config = self.config.clone();
-            common.activate(config.filter(|config| config.version <= self.committed.0));
+            common.activate(self.committed_config());
         }
         match &mut self.snapshot {
             Some(snapshot) => snapshot.behind.push(LogEntry { zxid, bytes: entry }),
@@ -726,17 +740,23 @@ impl Learner {
         hears.then_some(self.link).flatten()
     }
 
+    /// Returns the configuration of NEWLEADER if it is in force. The leader must be established, which commits all that it
+    /// began with. A Java leader also tells a configuration that it has only proposed since.
+    fn committed_config(&self) -> Option<Arc<EnsembleMembers>> {
+        let committed = self.committed.max(Zxid::new(self.epoch, 0));
+        let is_proposed = |version: Zxid| version.epoch() == self.epoch && version > committed;
+        let config = self.config.clone();
+        config.filter(|config| !is_proposed(Zxid(config.version)))
+    }
+
     fn serve(&mut self, common: &mut Common) {
         self.phase = Phase::Serving;
         common.served_in = self.epoch;
         common.distrusted = false;
         self.send(common, Packet::Ack(Zxid::new(self.epoch, 0)));
         common.commit(self.committed.min(common.history.last()));
-        // NEWLEADER of a Java leader has the newest configuration, even if that is only proposed.
-        let committed = self.committed.max(Zxid::new(self.epoch, 0));
-        let is_proposed = |version: Zxid| version.epoch() == self.epoch && version > committed;
-        let config = self.config.take();
-        common.activate(config.filter(|config| !is_proposed(Zxid(config.version))));
+        common.activate(self.committed_config());
+        self.config = None;
         self.acknowledge(common);
         let (leader, epoch) = (self.leader, self.epoch);
         common.output(Output::Became(match self.kind {

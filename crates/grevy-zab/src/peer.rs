@@ -316,8 +316,15 @@ impl Peer {
                 self.try_elect(now);
                 Ok(())
             }
-            Role::Learning(_) => match &mut self.relay {
+            Role::Learning(learner) => match &mut self.relay {
                 Some(relay) => relay.handle_timeout(&mut self.common, now),
+                None if learner
+                    .gives_up_at(&self.common)
+                    .is_some_and(|at| at <= now) =>
+                {
+                    let why = "the leader has not begun to send its history, and another voter looks for a leader";
+                    Err(RoleEnded(why.into()))
+                }
                 None => Ok(()),
             },
             Role::Retired => Ok(()),
@@ -492,6 +499,9 @@ impl Peer {
         {
             self.step_aside(now);
         }
+        if let Role::Learning(learner) = &mut self.role {
+            learner.note_wait(&self.common, now);
+        }
         self.send_away_late();
         self.refresh_vote(now);
         self.begin_relay(now);
@@ -626,7 +636,7 @@ impl Peer {
              is another ensemble's, or a later copy than theirs, and this server takes no part with \
              it. Stop it; give it the right data directory, or move the folder version-2 out of this one, \
              and keep that until you know that nobody needs it. But if this is the newest of several \
-             restored copies, stop all servers, move version-2 out of the others, and start all"
+             restored copies, stop all servers, move version-2 out of the others' dataDir and dataLogDir, and start all"
         ));
         self.look(now, "its data is another ensemble's".into());
         self.advance(now);

@@ -3,16 +3,20 @@
 
 use super::removal::leader;
 use super::{options, restart};
+use crate::options::Options;
 use crate::run::{Outcome, play};
 use crate::server::Server;
 use crate::world::World;
-use grevy_zab::{Epochs, Part, Peer};
+use grevy_node::Node;
+use grevy_zab::{Epochs, Part};
 use std::time::Duration;
 
 /// Longest time until the quorum serves: some waits for frozen servers of five seconds each.
 const BOUND: Duration = Duration::from_secs(15);
 /// `initLimit`, in ticks of 200 ms.
 const INIT_TICKS: u32 = 150;
+/// Most elections that a scene starts to meet the moment that it needs.
+const ELECTIONS: usize = 50;
 
 /// The fate of the servers that stay away.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,14 +29,8 @@ pub enum Absence {
 
 /// Runs the scene with three or five voters.
 pub fn bare_quorum(seed: u64, absence: Absence) -> Outcome {
-    let mut options = options(seed, None);
-    (options.clients, options.requests) = (3, 200);
-    if let Some(ensemble) = &mut options.ensemble {
-        ensemble.voters = if seed.is_multiple_of(3) { 5 } else { 3 };
-        ensemble.init_ticks = INIT_TICKS;
-        ensemble.commit_log = if seed.is_multiple_of(2) { 3 } else { 500 };
-    }
-    play(options, |world| {
+    let voters = if seed.is_multiple_of(3) { 5 } else { 3 };
+    play(with_long_init_limit(seed, voters), |world| {
         world.run_for(Duration::from_secs(2));
         for _ in 0..world.random.between(1, 6) {
             let away = take_away(world, Absence::Dead);
@@ -42,6 +40,54 @@ pub fn bare_quorum(seed: u64, absence: Absence) -> Outcome {
         await_service(world, &away);
         world.end();
     })
+}
+
+/// Freezes an elected server when both others have accepted its epoch. Neither of them then looks for a leader.
+pub fn frozen_before_newleader(seed: u64) -> Outcome {
+    play(with_long_init_limit(seed, 3), |world| {
+        world.run_for(Duration::from_secs(2));
+        for _ in 0..ELECTIONS {
+            if let Some(at) = elect_until_all_accept(world) {
+                world.servers[at].pause(&mut world.ctx, 2 * BOUND.as_micros() as u64);
+                world.ctx.counts.did("frozen before NEWLEADER");
+                await_service(world, &[at]);
+                break;
+            }
+        }
+        world.end();
+    })
+}
+
+fn with_long_init_limit(seed: u64, voters: usize) -> Options {
+    let mut options = options(seed, None);
+    (options.clients, options.requests) = (3, 200);
+    if let Some(ensemble) = &mut options.ensemble {
+        ensemble.voters = voters;
+        ensemble.init_ticks = INIT_TICKS;
+        ensemble.commit_log = if seed.is_multiple_of(2) { 3 } else { 500 };
+    }
+    options
+}
+
+/// Restarts all servers. Returns the elected one as soon as all others have accepted its epoch, if it has not entered that yet.
+fn elect_until_all_accept(world: &mut World) -> Option<usize> {
+    for at in 0..world.servers.len() {
+        world.servers[at].kill(&mut world.ctx);
+    }
+    let end = world.ctx.schedule.now() + BOUND;
+    while leader(world).is_none() && world.ctx.schedule.now() < end {
+        world.step();
+        let is_between_epochs = |server: &Server| {
+            let epochs = server.node().map(|node| node.peer().epochs());
+            epochs.is_some_and(|Epochs { accepted, current }| accepted > current)
+        };
+        if world.servers.iter().all(is_between_epochs) {
+            let is_elected = |node: &Node| *node.peer().part() == Part::PreparingToLead;
+            let mut servers = world.servers.iter();
+            return servers.position(|server| server.node().is_some_and(is_elected));
+        }
+    }
+    None
 }
 
 /// Takes away as many servers as the others can do without, mostly leaders. Returns these servers.
@@ -98,19 +144,10 @@ fn await_service(world: &mut World, away: &[usize]) {
         .filter(is_here)
         .filter_map(Server::node);
     let peers: Vec<_> = nodes.map(|node| node.peer()).collect();
-    if !may_wait(&peers) {
+    // A server that was interrupted while it took over a snapshot has no vote.
+    if !peers.iter().any(|peer| peer.abstains()) {
         let parts: Vec<_> = peers.iter().map(|peer| peer.part()).collect();
         let what = format!("without {away:?}, the others are {parts:?} after {BOUND:?}");
         world.ctx.history.violate("L1", what);
     }
-}
-
-/// Whether the servers are in one of the two documented waits. One was interrupted while it took over a snapshot, or all
-/// have accepted the epoch of a leader that froze just then.
-fn may_wait(peers: &[&Peer]) -> bool {
-    let has_accepted = |peer: &&Peer| {
-        let Epochs { accepted, current } = peer.epochs();
-        matches!(peer.part(), Part::Joining { .. }) && accepted > current
-    };
-    peers.iter().any(|peer| peer.abstains()) || peers.iter().all(has_accepted)
 }

@@ -5,8 +5,7 @@
 //! there is none, a quorum answers a ping that was sent after the sync. One round of pings runs at
 //! a time, for all waiting syncs.
 
-use super::progress::Stage;
-use super::{Leader, Phase};
+use super::Leader;
 use crate::common::Common;
 use crate::output::LinkId;
 use crate::time::Time;
@@ -134,14 +133,11 @@ impl Leader {
         }
     }
 
-    /// Pings every learner that was sent NEWLEADER.
+    /// Pings every learner that takes pings.
     pub fn ping(&mut self, common: &mut Common) {
-        if self.phase < Phase::Synchronisation {
-            return;
-        }
         let (zxid, round) = (self.last_proposed, self.confirmations.round);
         for (link, progress) in &mut self.links {
-            if progress.stage >= Stage::Synchronising {
+            if progress.takes_pings() {
                 progress.pinged(round);
                 common.send(*link, Packet::Ping { zxid, heard: None });
             }

@@ -95,7 +95,7 @@ impl Leader {
 mod tests {
     use crate::Peer;
     use crate::output::{LinkId, Output, Part};
-    use crate::testing::{at, elected, introduce, outputs, save};
+    use crate::testing::{at, elected, introduce, introduce_grevy, outputs, save};
     use crate::time::Time;
     use core::time::Duration;
     use grevy_proto::quorum::Packet;
@@ -174,6 +174,21 @@ mod tests {
             renewed.retain(|output| matches!(output, Output::LinkTimeout { .. }));
             assert_eq!(renewed, [Output::LinkTimeout { link, timeout }]);
         }
+    }
+
+    #[test]
+    fn only_learners_of_grevy_are_pinged_before_they_get_the_history() {
+        let mut peer = elected(at(1, 3), at(1, 7));
+        introduce(&mut peer, Time(0), LINK, 1);
+        introduce_grevy(&mut peer, Time(0), LinkId(3), 3, 1);
+        save(&mut peer);
+        peer.handle_timeout(second(1));
+        let pinged = |output| match output {
+            Output::Send { link, packet } => matches!(packet, Packet::Ping { .. }).then_some(link),
+            _ => None,
+        };
+        let links = outputs(&mut peer).into_iter().filter_map(pinged);
+        assert!(links.eq([LinkId(3)]));
     }
 
     #[test]

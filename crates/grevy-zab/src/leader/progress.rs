@@ -124,6 +124,12 @@ impl Progress {
         self.stage >= Stage::Synchronising
     }
 
+    /// Whether it may be sent pings. A Java learner ends its process at a ping that comes before the history.
+    pub fn takes_pings(&self) -> bool {
+        // Only Grevy's learners say that they acknowledge.
+        self.is_registered() || self.acknowledges && self.stage >= Stage::Informed
+    }
+
     /// Notes that it was heard, and may be silent for `silence` again.
     pub fn heard(&mut self, now: Time, silence: Duration) {
         self.traffic.received += 1;

@@ -1,8 +1,11 @@
 use super::*;
 use crate::output::LinkId;
-use crate::testing::{agreed_member, at, empty_in, follower, incomplete, outputs, promise, save};
+use crate::testing::{
+    agreed_member, at, empty_in, follower, incomplete, outputs, promise, save, says,
+};
 use crate::time::Time;
 use alloc::vec::Vec;
+use grevy_proto::election::PeerState;
 use grevy_proto::quorum::Packet;
 
 const LINK: LinkId = LinkId(7);
@@ -258,6 +261,29 @@ fn a_server_with_an_incomplete_history_asks_for_a_snapshot() {
     assert_eq!(said(&promise(&mut peer, 3, LINK)), [Zxid::ZERO]);
 }
 
+#[test]
+fn a_learner_that_is_kept_waiting_leaves_when_another_voter_needs_it() {
+    let mut peer = follower(at(1, 3), at(1, 7), 2, LINK);
+    let grevy = Past {
+        run: 5,
+        ..Past::default()
+    };
+    let tell = |peer: &mut crate::Peer, from, state, round| {
+        let mut message = says(state, from, at(1, 7));
+        let members = peer.members().committed();
+        (message.round, message.config) =
+            (round, Some(format!("{members}\n{}", grevy.line()).into()));
+        peer.handle_notification(Time(0), ServerId(from), &message);
+    };
+    tell(&mut peer, 2, PeerState::Leading, 1);
+    assert_eq!(peer.next_timeout(), None);
+    tell(&mut peer, 3, PeerState::Looking, 9);
+    assert_eq!(peer.next_timeout(), Some(Time(7_500_000)));
+    outputs(&mut peer);
+    peer.handle_timeout(Time(7_500_000));
+    assert!(looks(&outputs(&mut peer)));
+}
+
 fn configuration(version: Zxid) -> Arc<EnsembleMembers> {
     let text = format!("server.1=a:1:2\nserver.2=b:1:2\nversion={:x}", version.0);
     Arc::new(EnsembleMembers::parse(&text).unwrap())
@@ -279,6 +305,18 @@ fn a_proposed_configuration_beyond_the_log_is_forgotten_at_a_diff() {
     peer.configuration_proposed(Time(0), configuration(at(1, 8)));
     peer.handle_packet(Time(0), LINK, Packet::Diff(at(1, 7)));
     assert_eq!(peer.members().proposed(), None);
+}
+
+#[test]
+fn a_proposal_of_the_epoch_puts_the_configuration_of_its_start_in_force() {
+    let mut peer = follower(at(1, 3), at(1, 7), 2, LINK);
+    let (zxid, config) = (at(2, 0), format!("{}", configuration(at(2, 0))).into());
+    peer.handle_packet(Time(0), LINK, Packet::Diff(at(1, 7)));
+    peer.handle_packet(Time(0), LINK, Packet::NewLeader { zxid, config });
+    assert_ne!(peer.members().committed().version, zxid.0);
+    let (next, entry) = (at(2, 1), [].into());
+    peer.handle_packet(Time(0), LINK, Packet::Proposal { zxid: next, entry });
+    assert_eq!(peer.members().committed().version, zxid.0);
 }
 
 /// A Java leader tells its newest configuration, even if that is only proposed.

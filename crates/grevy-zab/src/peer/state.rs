@@ -146,7 +146,10 @@ impl Peer {
     pub fn next_timeout(&self) -> Option<Time> {
         match &self.role {
             Role::Draining { until, .. } if self.common.is_settled() => Some(*until),
-            Role::Learning(_) => self.relay.as_ref().and_then(Leader::next_timeout),
+            Role::Learning(learner) => match &self.relay {
+                Some(relay) => relay.next_timeout(),
+                None => learner.gives_up_at(&self.common),
+            },
             Role::Draining { .. } | Role::Retired => None,
             Role::Looking(election) => {
                 let times = [election.next_timeout(), self.waits_until()];
