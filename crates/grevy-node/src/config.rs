@@ -41,7 +41,7 @@ pub struct NodeConfig {
     pub max_pending_requests: usize,
     /// Bytes of unanswered requests of one connection at which reading from it pauses.
     pub max_pending_bytes: usize,
-    /// Bytes waiting to be sent to one client at which reading from it pauses.
+    /// Bytes of answers waiting to be sent to one client at which reading from it pauses.
     pub output_high_water: usize,
     /// Bytes waiting to be sent to one client at which further output that it may not expect closes
     /// its connection. No multiRead gets a longer answer.

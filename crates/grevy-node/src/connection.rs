@@ -25,6 +25,7 @@ mod reason;
 mod sasl;
 mod stats;
 mod unanswered;
+mod unsent;
 mod watching;
 mod writing;
 
@@ -56,6 +57,7 @@ use grevy_tree::Tree;
 use looking_back::LookingBack;
 use notebook::Notebook;
 use unanswered::{Submitted, Unanswered};
+use unsent::UnsentAnswers;
 use writing::Writing;
 
 /// Identifies one connection of a server for as long as anything may refer to it.
@@ -136,6 +138,7 @@ pub struct Connection {
     output: OutputBuffer,
     /// Bytes of events in the output, or more: sent events are not subtracted at once.
     events: usize,
+    answers: UnsentAnswers,
     /// The transaction of the latest event.
     told: Zxid,
     lag: Lag,
@@ -171,6 +174,7 @@ impl Connection {
             is_patient: false,
             output: OutputBuffer::default(),
             events: 0,
+            answers: UnsentAnswers::default(),
             told: Zxid::ZERO,
             lag: Lag::No,
             writing: Writing::default(),
@@ -305,7 +309,7 @@ impl Connection {
     }
 
     /// Whether the next frame may be handed in: not while the session is being opened, nor while
-    /// too many requests wait, nor while too much output is waiting or expected. A writer may also
+    /// too many requests wait, nor while too many answers are waiting or expected. A writer may also
     /// have to wait for watchers that read its events too slowly.
     #[inline]
     pub fn is_receptive(&self, config: &NodeConfig) -> bool {
@@ -318,10 +322,16 @@ impl Connection {
                     && (!self.is_patient || self.unanswered.is_empty())
                     && self.unanswered.len() < config.max_pending_requests
                     && self.unanswered.bytes() < config.max_pending_bytes
-                    && self.output.len() + self.unanswered.expected() < config.output_high_water
+                    && self.unsent_answers() + self.unanswered.expected() < config.output_high_water
                     && !self.unanswered.begins_with_read()
             }
         }
+    }
+
+    /// Bytes of answers in the output, or more. All other output is events.
+    #[inline]
+    pub fn unsent_answers(&self) -> usize {
+        self.answers.among(self.output.len())
     }
 
     /// Makes the next frame wait until all requests before it are answered. Returns whether it has to.
@@ -573,7 +583,14 @@ impl Connection {
             zxid,
             err: code.wire(),
         };
-        encode_reply(header, self.output.tail(), |_| {});
+        self.append_reply(header, |_| {});
+    }
+
+    /// Appends a reply that the statistics of requests leave out.
+    fn append_reply(&mut self, header: ReplyHeader, record: impl FnOnce(&mut Vec<u8>)) {
+        let before = self.output.len();
+        encode_reply(header, self.output.tail(), record);
+        self.answers.add(before, self.output.len());
         self.stats.sent += 1;
     }
 }

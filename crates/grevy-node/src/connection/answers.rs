@@ -21,7 +21,7 @@ const MAX_LONG_PATHS: usize = 16 << 20;
 impl Connection {
     /// Answers reads that waited for room in the output, as long as there is any.
     pub fn answer_waiting<W: Watches>(&mut self, view: View<'_, W>) {
-        while self.has_waiting_reads() && self.output.len() < view.config.output_high_water {
+        while self.has_waiting_reads() && self.unsent_answers() < view.config.output_high_water {
             self.answer_first(view);
         }
     }
@@ -93,6 +93,7 @@ impl Connection {
             looked_at: 0,
         };
         let code = reads::answer(&mut caller, op, xid, reader, view);
+        self.answers.add(before, self.output.len());
         self.limit_long_paths(record.len(), view);
         self.stats.count_reply(op, xid, zxid, received, view.now);
         if let Some(notebook) = &mut self.notebook {
@@ -168,6 +169,7 @@ impl Connection {
                 audit.answer(op, code, &out[start..]);
             }
         });
+        self.answers.add(before, self.output.len());
         self.stats
             .count_reply(op, xid, zxid, request.received, view.now);
         self.note(
@@ -210,7 +212,7 @@ impl Connection {
         // were accepted than had room. They exceed it by much only if others have made the data
         // much longer since.
         while self.unanswered.is_any_submitted() && self.unanswered.begins_with_read() {
-            let waiting = self.output.len();
+            let waiting = self.unsent_answers();
             if waiting > view.config.output_limit {
                 return self.cut_off(waiting);
             }

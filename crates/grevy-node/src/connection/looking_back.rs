@@ -179,6 +179,8 @@ impl Connection {
             answer: self.output.len() - before,
         };
         self.note(answered, 0);
+        self.answers.add(before, self.output.len());
+        self.answers.add_events(back.held.len());
         self.output.append(back.held);
         self.events = self.events.min(before) + events_len;
     }

@@ -4,7 +4,7 @@
 use super::{Action, CloseReason, Connection};
 use crate::auth::{AuthConfig, Step};
 use alloc::boxed::Box;
-use grevy_proto::reply::{ReplyHeader, encode_reply};
+use grevy_proto::reply::ReplyHeader;
 use grevy_proto::{Encode, ErrorCode, Reader, Xid, Zxid};
 
 impl Connection {
@@ -64,7 +64,6 @@ impl Connection {
             zxid: Zxid::ZERO,
             err: code.wire(),
         };
-        encode_reply(header, self.output.tail(), |out| token.encode(out));
-        self.stats.sent += 1;
+        self.append_reply(header, |out| token.encode(out));
     }
 }

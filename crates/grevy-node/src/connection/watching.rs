@@ -53,6 +53,7 @@ impl Connection {
             self.lag = Lag::Unknown;
         }
         self.events = after;
+        self.answers.add_events(frames.bytes.len());
         self.output.add_events(frames);
         self.stats.count_events(frames.count, frames.bytes.len());
     }

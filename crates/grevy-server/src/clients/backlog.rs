@@ -184,8 +184,8 @@ pub struct Held {
     unsent: u32,
     /// Whether the socket has ever been full.
     was_full: bool,
-    /// Whether the client has ever made room in its full socket. Filling a socket takes no reader.
-    has_read: bool,
+    /// When the client last made room in its full socket. Filling a socket takes no reader.
+    has_read: Option<Time>,
 }
 
 impl Held {
@@ -248,7 +248,7 @@ impl Held {
     /// Records that the socket takes no more. `has_sent`: it has just taken something.
     pub(crate) fn socket_is_full(&mut self, has_sent: bool, now: Time) {
         if has_sent {
-            self.has_read |= self.was_full;
+            self.has_read = self.was_full.then_some(now);
             self.progress(now);
         }
         self.was_full = true;
@@ -256,7 +256,7 @@ impl Held {
 
     /// Whether the client has made room in its full socket a moment ago.
     pub(crate) fn reads(&self, now: Time) -> bool {
-        self.has_read && now - self.progress <= PATIENCE
+        self.has_read.is_some_and(|at| now - at <= PATIENCE)
     }
 
     /// The time of the client's last progress.
@@ -271,7 +271,7 @@ impl Held {
         let has_drained = self.unsent - bytes >= STEP;
         if has_drained {
             self.unsent = bytes;
-            self.has_read = true;
+            self.has_read = Some(now);
             self.progress(now);
         }
         has_drained
@@ -339,6 +339,8 @@ mod tests {
         assert!(!held.reads(at(5)));
         held.socket_is_full(true, at(10));
         assert_eq!([1000, 1020].map(|ms| held.reads(at(ms))), [true, false]);
+        held.progress(at(1020));
+        assert!(!held.reads(at(1020)), "sending is no reading");
     }
 
     #[test]

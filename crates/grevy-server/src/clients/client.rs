@@ -156,6 +156,16 @@ impl Wire {
         self.conn.buffer().len().saturating_sub(self.sent)
     }
 
+    /// Whether a session is open, and events are known to wait for it.
+    fn has_unsent_events(&mut self) -> bool {
+        self.conn.session().is_some() && self.unsent() > self.conn.unsent_answers()
+    }
+
+    /// Whether the task waits for an answer, and may go on before the events are sent.
+    pub(super) fn is_parked_behind_events(&mut self) -> bool {
+        self.parked && self.has_unsent_events()
+    }
+
     /// Counts the bytes of its requests under way. A closing connection has forgotten them, and nobody
     /// would subtract those of an ended one.
     pub fn count_under_way(&mut self, intake: &Intake) {

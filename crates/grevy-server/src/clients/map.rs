@@ -323,6 +323,7 @@ impl<'a> ClientAccess<'a> {
             client.account(&mut wire);
             client.enforce_share(&mut wire);
         }
+        let is_parked = wire.is_parked_behind_events();
         drop(wire);
         // A connection that is busy sending must also learn that it has to end: its client may
         // never read.
@@ -332,8 +333,8 @@ impl<'a> ClientAccess<'a> {
                 false => &self.notified,
             };
             list.borrow_mut().push(client.clone());
-        } else if has_replies && !self.notified.borrow().is_empty() {
-            // A reply behind an event does not wait while events are collected.
+        } else if has_replies && (is_parked || !self.notified.borrow().is_empty()) {
+            // A reply behind an event does not wait while events are collected, nor does the next request.
             let mut replied = self.replied.borrow_mut();
             if replied.last().is_none_or(|last| !Arc::ptr_eq(last, client)) {
                 replied.push(client.clone());

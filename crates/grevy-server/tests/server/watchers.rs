@@ -6,9 +6,10 @@ use crate::test_server::TestServer;
 use grevy_proto::multi::{MultiOp, encode_multi};
 use grevy_proto::reply::ReplyHeader;
 use grevy_proto::request::{SetData, WatchOf};
-use grevy_proto::{Decode as _, Encode as _, OpCode, Reader, Xid, Zxid};
+use grevy_proto::{Decode as _, Encode as _, ErrorCode, OpCode, Reader, Xid, Zxid};
 use grevy_server::clients::watch_limit::WatchLimit;
 use std::io::{Read, Write};
+use std::net::Shutdown;
 use std::thread;
 use std::time::Duration;
 
@@ -46,6 +47,30 @@ fn a_slow_watcher_gets_all_events_of_a_writer_at_another_follower() {
     let (leader, follower) = ensemble.roles();
     let other = 1 + 2 + 3 - leader - follower;
     check_slow_watcher(ensemble.client(follower), ensemble.client(other));
+}
+
+#[test]
+fn requests_of_a_reading_watcher_do_not_wait_for_the_end_of_its_events() {
+    const WRITES: usize = 300;
+    let server = TestServer::new("lagging-asker", "forceSync=no\n");
+    let [mut writer, mut watcher] = [(); 2].map(|()| Client::connect(server.address));
+    let path = format!("/{}", "p".repeat(100_000));
+    writer.create(&path, b"", 0);
+    writer.create("/asked", b"", 0);
+    writer.watch(OpCode::GetData, "/asked");
+    watcher.watch_on(&path);
+    let mut other = Client::connect(server.address);
+    (0..WRITES).for_each(|_| assert_eq!(other.set(&path, b""), ErrorCode::Ok));
+    let requests = [Client::get_frame("/"), Client::set_frame("/asked", b"")];
+    let sent = watcher.stream.write_all(&requests.concat());
+    sent.expect("the server takes it");
+    // The sockets take less than the 20 MB that are left.
+    (0..WRITES / 3).for_each(|_| assert_eq!(watcher.event(), path));
+    assert_eq!(writer.event(), "/asked");
+    let ended = watcher.stream.shutdown(Shutdown::Write);
+    ended.expect("the connection is open");
+    (WRITES / 3..WRITES).for_each(|_| assert_eq!(watcher.event(), path));
+    assert!(requests.iter().all(|_| watcher.receive().len() < 100));
 }
 
 /// Lets the watchers get 10 MB of shared events, which is more than their sockets take. A ping of each comes in between.

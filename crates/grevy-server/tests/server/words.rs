@@ -330,6 +330,16 @@ fn a_word_that_waits_behind_another_loses_its_socket_when_its_connection_ends() 
 }
 
 #[test]
+fn a_report_that_is_longer_than_the_sockets_take_arrives_whole() {
+    const PATHS: usize = 150;
+    let server = TestServer::new("long-report", ALL);
+    let mut client = Client::connect(server.address);
+    (0..PATHS).for_each(|number| client.watch_on(&format!("/{}{number}", "p".repeat(100_000))));
+    let report = server.word(b"wchc");
+    assert_eq!(report.matches("\t/p").count(), PATHS);
+}
+
+#[test]
 fn hash_tells_digests_of_some_zxids() {
     let server = TestServer::new("hash", ALL);
     let mut client = Client::connect(server.address);

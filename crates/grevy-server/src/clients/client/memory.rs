@@ -217,6 +217,14 @@ impl Client {
         }
     }
 
+    /// Whether the client reads, and its unsent output is events with few answers among them. Its requests must not wait
+    /// for the end of these events, which may never come.
+    pub(super) fn only_lags(&self, wire: &mut Wire) -> bool {
+        wire.has_unsent_events()
+            && wire.conn.unsent_answers() <= LARGE_OUTPUT
+            && wire.held.reads(self.shared.clock.time())
+    }
+
     /// Whether the output waits for the server or the network, and not for the client.
     fn would_take_more(&self, wire: &Wire, now: Time) -> bool {
         let backlog = &self.shared.backlog;

@@ -72,6 +72,15 @@ pub(super) enum State {
     Draining,
 }
 
+/// The work that is left after sending.
+#[derive(Debug, Clone, Copy, Default)]
+struct Left {
+    /// Whether events wait for room in the socket. The task is woken when there is some.
+    events: bool,
+    /// Whether reads have waited for the output to be sent.
+    reads: bool,
+}
+
 impl Serve {
     /// Takes over an accepted socket on the thread `worker`.
     ///
@@ -159,8 +168,11 @@ impl Serve {
                 self.send_away(cx);
                 return Poll::Pending;
             }
-            let waits = self.state != State::Draining && ready!(self.poll_send(cx))?;
-            if waits && !self.client.is_paused() {
+            let left = match self.state {
+                State::Draining => Left::default(),
+                _ => ready!(self.poll_send(cx))?,
+            };
+            if left.reads && !self.client.is_paused() {
                 let clock = &self.client.shared.clock;
                 self.client.answer_waiting(clock.time());
                 if turn.is_over(clock) {
@@ -192,6 +204,7 @@ impl Serve {
                     self.unhandled = Some(bytes);
                 }
                 if self.client.is_paused() || self.client.is_held_back() {
+                    self.shrink();
                     self.account();
                     continue;
                 }
@@ -226,11 +239,14 @@ impl Serve {
                 return give_way(cx);
             }
             if self.state == State::Serving && self.client.has_ended_tls() {
-                return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
+                return match left.events {
+                    true => Poll::Pending,
+                    false => Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into())),
+                };
             }
             ready!(self.poll_pass(cx))?;
             self.client.is_receiving.store(true, Ordering::Release);
-            let received = self.poll_receive(cx);
+            let received = self.poll_receive(cx, left);
             self.client.is_receiving.store(false, Ordering::Release);
             ready!(received)?;
             if turn.is_over(&self.client.shared.clock) {
@@ -251,6 +267,13 @@ impl Serve {
         wire.held.input(&shared.backlog, bytes);
     }
 
+    /// Shrinks a buffer that an earlier long request has left nearly empty. Returns whether the buffer has shrunk.
+    pub(super) fn shrink(&mut self) -> bool {
+        let is_roomy = |bytes: &&mut Box<Vec<u8>>| bytes.capacity() > 3 * bytes.len();
+        let bytes = self.unhandled.as_mut().filter(is_roomy);
+        bytes.map(|bytes| bytes.shrink_to_fit()).is_some()
+    }
+
     /// Whether the connection accepts more frames. If not, the thread that changes that wakes this
     /// task.
     fn is_receptive(&self) -> bool {
@@ -259,9 +282,9 @@ impl Serve {
         !wire.parked
     }
 
-    /// Sends all output. After the last output of a closing connection, ends the stream. Returns
-    /// whether reads have waited for the output to be sent.
-    fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<bool>> {
+    /// Sends all output, except events that need not keep requests waiting. After the last output of a closing connection,
+    /// ends the stream.
+    fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Left>> {
         loop {
             let mut wire = self.client.wire();
             let unsent = wire.unsent();
@@ -269,6 +292,16 @@ impl Serve {
             self.busyness
                 .transferred(unsent.saturating_sub(wire.unsent()));
             let reason = wire.conn.closing().cloned();
+            let left = Left {
+                events: sent == Sent::Some,
+                reads: wire.conn.has_waiting_reads(),
+            };
+            if left.events && self.client.only_lags(&mut wire) {
+                match self.client.socket.poll_write_ready(cx)? {
+                    Poll::Ready(()) => continue,
+                    Poll::Pending => return Poll::Ready(Ok(left)),
+                }
+            }
             if sent == Sent::Some {
                 // Room for an answer is not kept until this client reads.
                 if std::mem::take(&mut wire.room) > 0 {
@@ -295,12 +328,11 @@ impl Serve {
                 continue;
             }
             replies::give_back(wire.conn.output());
-            let has_waiting_reads = wire.conn.has_waiting_reads();
             drop(wire);
             if let Some(reason) = reason {
                 self.finish(&reason)?;
             }
-            return Poll::Ready(Ok(has_waiting_reads));
+            return Poll::Ready(Ok(left));
         }
     }
 
@@ -340,8 +372,8 @@ impl Serve {
         SockRef::from(&self.client.socket).shutdown(std::net::Shutdown::Write)
     }
 
-    /// Receives once, and handles what came.
-    fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    /// Receives once, and handles what came. The end of the stream waits until no events are `left`.
+    fn poll_receive(&mut self, cx: &mut Context<'_>, left: Left) -> Poll<io::Result<()>> {
         if self.state == State::Fresh
             && self.client.has_handshake_to_do()
             && !self.busyness.may_shake_hands()
@@ -356,6 +388,9 @@ impl Serve {
             let received = ready!(self.client.poll_receive(cx, buffer))?;
             self.busyness.transferred(received);
             let bytes = &buffer[..received];
+            if bytes.is_empty() && left.events {
+                return Poll::Pending;
+            }
             if bytes.is_empty() {
                 if self.state != State::Draining {
                     self.client.shared.metrics.connections_dropped.add(1);

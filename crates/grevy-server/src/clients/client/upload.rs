@@ -21,11 +21,7 @@ impl Serve {
             return Poll::Ready(Ok(()));
         }
         backlog.ask_for_care();
-        // The buffer may still be as large as the write before.
-        if let Some(bytes) = &mut self.unhandled
-            && bytes.capacity() > 3 * bytes.len()
-        {
-            bytes.shrink_to_fit();
+        if self.shrink() {
             self.account();
         }
         Poll::Pending
