@@ -1,21 +1,21 @@
-//! Stores znodes in chunks that never move, and names them by small ids.
+//! Stores znodes, and names them by small ids.
+
+mod places;
 
 use crate::blobs::{Blob, Blobs};
 use crate::children::Children;
-use crate::prefetch::{prefetch, prefetch_room};
+use crate::prefetch::prefetch;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use grevy_proto::{StatPersisted, Zxid};
+use places::Places;
 
 /// The root's id: the first id that an arena assigns.
 pub(crate) const ROOT: u32 = 0;
 /// The root's parent.
 pub(crate) const NO_PARENT: u32 = u32::MAX;
-/// Marks a vacant place, instead of a parent.
-const VACANT: u32 = u32::MAX - 1;
 /// Marks null data, instead of a length.
 const NULL: u32 = u32::MAX;
-const CHUNK: usize = 1024;
 
 /// A znode. Takes 72 bytes; most znodes add only their name and data: see [`Extra`].
 pub(crate) struct Node {
@@ -157,11 +157,8 @@ impl Node {
 
 /// All znodes of a tree.
 pub(crate) struct Arena {
-    chunks: Vec<Vec<Node>>,
+    places: Places,
     blobs: Blobs,
-    /// The first vacant place.
-    vacant: u32,
-    live: usize,
     /// The most bytes of data that a znode has had.
     longest: usize,
 }
@@ -169,17 +166,15 @@ pub(crate) struct Arena {
 impl Arena {
     pub(crate) fn new() -> Self {
         Self {
-            chunks: Vec::new(),
+            places: Places::default(),
             blobs: Blobs::default(),
-            vacant: NO_PARENT,
-            live: 0,
             longest: 0,
         }
     }
 
     /// The number of znodes.
     pub(crate) fn len(&self) -> usize {
-        self.live
+        self.places.len()
     }
 
     /// The most bytes of data that a znode has had.
@@ -189,40 +184,28 @@ impl Arena {
 
     /// The memory that all znodes take up, in bytes. Lists of children are estimated.
     pub(crate) fn memory(&self) -> usize {
-        let nodes: usize = self.chunks.iter().map(Vec::capacity).sum();
         // Each znode is in one list of children, which may have room for more.
-        nodes * size_of::<Node>() + self.live * 6 + self.blobs.memory()
+        self.places.memory() + self.len() * 6 + self.blobs.memory()
     }
 
     /// The upper bound of all ids: each id is below it.
     pub(crate) fn end(&self) -> u32 {
-        match self.chunks.last() {
-            Some(last) => ((self.chunks.len() - 1) * CHUNK + last.len()) as u32,
-            None => 0,
-        }
-    }
-
-    /// The id of the next znode.
-    fn next_id(&self) -> u32 {
-        match self.vacant {
-            NO_PARENT => self.end(),
-            id => id,
-        }
+        self.places.end()
     }
 
     /// Whether there is a znode with this id.
     pub(crate) fn contains(&self, id: u32) -> bool {
-        id < self.end() && self.node(id).parent != VACANT
+        self.places.contains(id)
     }
 
     /// Returns a znode.
     pub(crate) fn node(&self, id: u32) -> &Node {
-        &self.chunks[id as usize / CHUNK][id as usize % CHUNK]
+        self.places.get(id)
     }
 
     /// Returns a znode for changing.
     pub(crate) fn node_mut(&mut self, id: u32) -> &mut Node {
-        &mut self.chunks[id as usize / CHUNK][id as usize % CHUNK]
+        self.places.get_mut(id)
     }
 
     /// Returns a znode's name; empty for the root.
@@ -259,7 +242,7 @@ impl Arena {
 
     /// Replaces a znode's data.
     pub(crate) fn set_data(&mut self, id: u32, data: Option<&[u8]>) {
-        let node = &mut self.chunks[id as usize / CHUNK][id as usize % CHUNK];
+        let node = self.places.get_mut(id);
         let (len, keep) = (node.blob_len(), node.name_len as usize);
         let tail = data.unwrap_or_default();
         self.longest = self.longest.max(tail.len());
@@ -344,28 +327,12 @@ impl Arena {
         };
         node.set_stat(stat);
         self.longest = self.longest.max(node.data_len());
-        let id = self.next_id();
+        let id = self.places.add(node);
         if parent != NO_PARENT {
             let family = self.node_mut(parent).extra();
             family.names_len += text.name_len as usize;
-            node.place = family.children.push(id);
-        }
-        self.live += 1;
-        if id == self.vacant {
-            self.vacant = self.node(id).place;
-            *self.node_mut(id) = node;
-            return id;
-        }
-        match self.chunks.last_mut() {
-            Some(last) if last.len() < CHUNK => {
-                last.push(node);
-                prefetch_room(last);
-            }
-            _ => {
-                let mut chunk = Vec::with_capacity(CHUNK);
-                chunk.push(node);
-                self.chunks.push(chunk);
-            }
+            let place = family.children.push(id);
+            self.node_mut(id).place = place;
         }
         id
     }
@@ -382,13 +349,7 @@ impl Arena {
         if let Some(moved) = family.children.remove(place) {
             self.node_mut(moved).place = place;
         }
-        let next = self.vacant;
-        let node = self.node_mut(id);
-        node.extra = None;
-        node.parent = VACANT;
-        node.place = next;
-        self.vacant = id;
-        self.live -= 1;
+        self.places.remove(id);
     }
 
     /// Whether a znode has this path (empty for the root).
@@ -506,6 +467,24 @@ mod tests {
         arena.set_data(c, None);
         assert_eq!((arena.name(c), arena.data(c)), (&b"c"[..], None));
         assert_eq!((arena.name(d), arena.data(d)), (&b"d"[..], Some(&b""[..])));
+    }
+
+    #[test]
+    fn memory_of_deleted_znodes_is_given_back_in_any_order() {
+        let stat = StatPersisted::default();
+        let mut arena = Arena::new();
+        let root = arena.insert(NO_PARENT, b"", None, 0, &stat);
+        for order in [|id: u32| id, |id: u32| !id, u32::reverse_bits] {
+            let add = |_| arena.insert(root, b"a", None, 0, &stat);
+            let mut ids: Vec<u32> = (0..100_000).map(add).collect();
+            assert!(ids.iter().all(|id| arena.contains(*id)));
+            assert_eq!((arena.len(), arena.end()), (100_001, 100_001));
+            let full = arena.memory();
+            ids.sort_by_key(|id| order(*id));
+            ids.iter().for_each(|id| arena.remove(*id));
+            assert!(arena.memory() < full / 20);
+            assert!(!ids.iter().any(|id| arena.contains(*id)));
+        }
     }
 
     #[test]

@@ -18,6 +18,8 @@ pub(crate) struct Blobs {
     classes: [Class; CLASSES],
     large: Vec<Box<[u8]>>,
     vacant_large: Vec<u32>,
+    /// Bytes of all large strings. Adding up millions for each report would keep clients waiting.
+    large_len: usize,
 }
 
 impl Blobs {
@@ -32,6 +34,7 @@ impl Blobs {
                 bytes.extend_from_slice(head);
                 bytes.extend_from_slice(tail);
                 let bytes = bytes.into_boxed_slice();
+                self.large_len += len;
                 match self.vacant_large.pop() {
                     Some(index) => {
                         self.large[index as usize] = bytes;
@@ -50,7 +53,7 @@ impl Blobs {
     pub(crate) fn memory(&self) -> usize {
         let chunks = self.classes.iter().flat_map(|class| &class.chunks);
         let chunks: usize = chunks.map(|chunk| chunk.bytes.capacity()).sum();
-        chunks + self.large.iter().map(|bytes| bytes.len()).sum::<usize>()
+        chunks + self.large_len
     }
 
     /// Returns the string at `blob`, which is `len` bytes long.
@@ -100,6 +103,7 @@ impl Blobs {
             Allocation::Large => {
                 self.large[blob.0 as usize] = Box::default();
                 self.vacant_large.push(blob.0);
+                self.large_len -= len;
             }
         }
     }
@@ -269,6 +273,17 @@ mod tests {
             sizes[class] = size;
         }
         assert!(sizes.is_sorted() && sizes[0] == 8);
+    }
+
+    #[test]
+    fn memory_follows_the_length_of_large_strings() {
+        let mut blobs = Blobs::default();
+        let blob = blobs.insert(b"name", &[0; 996]);
+        assert_eq!(blobs.memory(), 1000);
+        let blob = blobs.replace_tail(blob, 1000, 4, &[0; 1996]);
+        assert_eq!(blobs.memory(), 2000);
+        blobs.remove(blob, 2000);
+        assert_eq!(blobs.memory(), 0);
     }
 
     #[test]

@@ -79,15 +79,11 @@ impl Index {
         self.table_mut(hash).insert_new(hash, id, is_it)
     }
 
-    /// Removes an id.
-    pub(crate) fn remove(&mut self, hash: u32, id: u32) {
-        self.table_mut(hash).remove(hash, id);
-    }
-
     /// Removes an id, and frees most of its table if that has become nearly empty.
-    pub(crate) fn remove_and_shrink(&mut self, hash: u32, id: u32) {
-        self.remove(hash, id);
-        self.table_mut(hash).shrink();
+    pub(crate) fn remove(&mut self, hash: u32, id: u32) {
+        let table = self.table_mut(hash);
+        table.remove(hash, id);
+        table.shrink();
     }
 
     /// Makes room for this many ids in total. Each group of tables gets a different surplus.
@@ -144,7 +140,7 @@ mod tests {
         let mut index = Index::default();
         (0..600_000).for_each(|id| index.insert(hash(id), id));
         let before = index.memory();
-        (1000..600_000).for_each(|id| index.remove_and_shrink(hash(id), id));
+        (1000..600_000).for_each(|id| index.remove(hash(id), id));
         assert!(index.memory() < before / 10);
         assert!((0..1000).all(|id| index.find(hash(id), |other| other == id).is_some()));
     }

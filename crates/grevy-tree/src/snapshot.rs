@@ -20,6 +20,8 @@ use grevy_proto::{Encode, Zxid};
 
 /// Bytes after which a slice ends, however few znodes it has. The tree is locked during a slice.
 const FULL: usize = 128 << 10;
+/// Most places that a slice looks at. Millions may be vacant after large deletions.
+const MOST_PLACES: u32 = 16 << 10;
 
 /// The content of a snapshot that was started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -147,7 +149,8 @@ impl Progress {
     /// `out` has `full` bytes. Returns whether some may be left.
     fn advance(&mut self, max: usize, full: usize, arena: &Arena, out: &mut Vec<u8>) -> bool {
         let mut count = 0;
-        while count < max && (count == 0 || out.len() < full) && self.cursor < self.end {
+        let end = self.end.min(self.cursor.saturating_add(MOST_PLACES));
+        while count < max && (count == 0 || out.len() < full) && self.cursor < end {
             let id = self.cursor;
             if self.written[id as usize / 64] == u64::MAX {
                 self.cursor = (id / 64 + 1) * 64;
@@ -277,6 +280,21 @@ mod tests {
         let (loaded, longest) = copy(&mut tree, |_| {});
         assert!(longest < 2 * FULL, "{longest}");
         assert_eq!(loaded.digest(), tree.digest());
+    }
+
+    #[test]
+    fn vacant_places_are_passed_in_several_slices() {
+        let (mut tree, stat) = (tree(), StatPersisted::default());
+        let paths: Vec<_> = (0..3 * MOST_PLACES).map(|n| format!("/{n}")).collect();
+        let ids = paths
+            .iter()
+            .map(|path| tree.insert(ROOT, path, None, OPEN, &stat));
+        for (id, path) in ids.collect::<Vec<_>>().into_iter().zip(&paths) {
+            tree.remove(id, path);
+        }
+        tree.start_snapshot();
+        let more = || tree.snapshot_slice(256, &mut Vec::new()).then_some(());
+        assert_eq!(core::iter::from_fn(more).count(), 3);
     }
 
     #[test]

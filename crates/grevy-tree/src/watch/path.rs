@@ -108,7 +108,7 @@ impl Paths {
             self.recursive.insert(hash, id.0);
             self.recursive_count += 1;
         } else {
-            self.recursive.remove_and_shrink(hash, id.0);
+            self.recursive.remove(hash, id.0);
             self.recursive_count -= 1;
         }
     }
@@ -117,8 +117,7 @@ impl Paths {
         if !self.watches(id).as_slice().is_empty() {
             return;
         }
-        self.index
-            .remove_and_shrink(self.pages.entry(id).hash, id.0);
+        self.index.remove(self.pages.entry(id).hash, id.0);
         self.pages.remove(id);
     }
 

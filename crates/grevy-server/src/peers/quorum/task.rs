@@ -15,6 +15,8 @@ use tracing::{info, warn};
 
 /// Most bytes that one read takes.
 const READ: usize = 64 << 10;
+/// Most bytes of room that the buffer keeps after a long packet, such as a restore.
+const KEPT: usize = 8 << 20;
 
 /// The task of one link.
 pub(super) struct Task {
@@ -104,6 +106,9 @@ impl Task {
         loop {
             let batch = self.batch();
             self.received.drain(..batch.used);
+            if batch.used > KEPT {
+                self.received.shrink_to(KEPT);
+            }
             if !batch.packets.is_empty() && !self.link.is_hung_up() {
                 let accepted = self.accepted.take();
                 self.events
