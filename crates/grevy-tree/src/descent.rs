@@ -1,6 +1,7 @@
 //! Tells whether one state has come of another. A server asks that before the state of a leader replaces
 //! its own: if not, something would be lost.
 
+use crate::restore::is_ahead;
 use crate::tree::Tree;
 use crate::znode::Znode;
 use alloc::vec::Vec;
@@ -72,14 +73,14 @@ impl Tree {
 fn has_lower_versions(now: Znode<'_>, then: Znode<'_>) -> bool {
     let (now, then) = (now.persisted(), then.persisted());
     (now.czxid, now.ctime) == (then.czxid, then.ctime)
-        && (now.aversion < then.aversion || now.cversion < then.cversion)
+        && (is_ahead(then.aversion, now.aversion) || is_ahead(then.cversion, now.cversion))
 }
 
 /// The transactions that have created the znode, and that wrote its data last.
 fn stamps(znode: Znode<'_>) -> [Option<Stamp>; 2] {
     let stat = znode.persisted();
     // Each server writes the configuration by itself, at a time of its own, and without a version.
-    let counts = |(zxid, _): &Stamp| stat.version >= 0 && *zxid > Zxid::ZERO;
+    let counts = |(zxid, _): &Stamp| stat.version != -1 && *zxid > Zxid::ZERO;
     [(stat.czxid, stat.ctime), (stat.mzxid, stat.mtime)].map(|stamp| Some(stamp).filter(counts))
 }
 
@@ -90,7 +91,8 @@ mod tests {
     use grevy_proto::txn::{CreateKind, CreateTxn, DeleteTxn, SetDataTxn, Txn, TxnHeader};
     use grevy_proto::{Acl, Epoch, SessionId, Xid, Zxid};
 
-    /// An epoch, a counter, and what the transaction does: `+` creates, `-` deletes, `=` writes.
+    /// An epoch, a counter, and what the transaction does: `+` creates, `-` deletes, `=` writes, and `~` writes
+    /// with a version that has wrapped around.
     type Step = (u32, u32, &'static str);
 
     /// The tree that `steps` lead to, in an ensemble whose clock began at `time`.
@@ -118,7 +120,7 @@ mod tests {
                 _ => Txn::SetData(SetDataTxn {
                     path: path.into(),
                     data: None,
-                    version: 1,
+                    version: if action == "~" { i32::MIN } else { 1 },
                     reconfig: false,
                 }),
             };
@@ -155,6 +157,13 @@ mod tests {
     fn a_known_stamp_proves_nothing_at_another_znode() {
         let other = tree(0, &[(1, 1, "+/a"), (1, 2, "+/a/c"), (1, 3, "=/a")]);
         assert!(!other.descends_from(&tree(0, &BEFORE)));
+    }
+
+    #[test]
+    fn a_lost_write_is_seen_after_versions_have_wrapped_around() {
+        let before = tree(0, &[(1, 1, "+/a"), (1, 2, "~/a"), (1, 3, "~/a")]);
+        let other = tree(0, &[(1, 1, "+/a"), (1, 2, "~/a"), (2, 1, "+/b")]);
+        assert!(!other.descends_from(&before));
     }
 
     #[test]

@@ -296,6 +296,7 @@ pub(super) fn valid(path: &str) -> Result<(), ErrorCode> {
 
 fn next(current: i32, expected: i32) -> Result<i32, ErrorCode> {
     match expected == -1 || expected == current {
+        true if current == -2 => Ok(0),
         true => Ok(current.wrapping_add(1)),
         false => Err(ErrorCode::BadVersion),
     }

@@ -321,8 +321,16 @@ fn validate(path: &str) -> Result<(), ErrorCode> {
 /// any.
 fn next_version(current: i32, expected: i32) -> Result<i32, ErrorCode> {
     match expected == -1 || expected == current {
-        true => Ok(current.wrapping_add(1)),
+        true => Ok(version_after(current)),
         false => Err(ErrorCode::BadVersion),
+    }
+}
+
+/// Counts a version up, and skips -1. Clients that had read -1 would write without a condition (ZOOKEEPER-4743).
+fn version_after(current: i32) -> i32 {
+    match current.wrapping_add(1) {
+        -1 => 0,
+        next => next,
     }
 }
 

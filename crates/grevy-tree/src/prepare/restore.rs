@@ -1,7 +1,7 @@
 //! Decides the transaction that restores a backup.
 
 use super::pending::{Hashed, PendingZnode, View};
-use super::{Context, Pending, Prepared, Preparer};
+use super::{Context, Pending, Prepared, Preparer, version_after};
 use crate::ephemeral_type::EphemeralType;
 use crate::quota;
 use crate::restore::{Backup, Comparison, has_same_data, is_ahead};
@@ -288,11 +288,11 @@ impl<'b> Restorer<'_, 'b> {
         if !is_same && !quota::is_usage(path) {
             self.changes.data.add(path);
             let path = Cow::Owned(or_root(path).into());
-            self.set_data(path, wanted.data(), stat.version.wrapping_add(1));
+            self.set_data(path, wanted.data(), version_after(stat.version));
         }
         if has_other_acl {
             self.changes.acl.add(path);
-            self.set_acl(path, wanted.acl(), stat.aversion.wrapping_add(1));
+            self.set_acl(path, wanted.acl(), version_after(stat.aversion));
         }
     }
 

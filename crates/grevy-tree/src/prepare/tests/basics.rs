@@ -358,7 +358,7 @@ fn versions_wrap_around() {
     let mut leader = Leader::new();
     leader.propose("create /a");
     leader.apply_all();
-    for (version, next) in [(i32::MAX, i32::MIN), (-2, -1), (-1, 0)] {
+    for (version, next) in [(i32::MAX, i32::MIN), (-2, 0), (-1, 0)] {
         let set = grevy_proto::txn::SetDataTxn {
             path: "/a".into(),
             data: None,
