@@ -26,6 +26,8 @@ pub struct Reaper {
     never_used_ms: i64,
     due: Time,
     search: Search,
+    /// Whether a search begins with the TTL znodes. The kinds take turns when there is more to delete than allowed.
+    ttl_first: bool,
 }
 
 /// How far a search has come.
@@ -49,6 +51,7 @@ impl Reaper {
             never_used_ms: i64::try_from(config.reap_never_used.as_millis()).unwrap_or(i64::MAX),
             due: now + interval,
             search: Search::default(),
+            ttl_first: false,
         }
     }
 
@@ -66,16 +69,25 @@ impl Reaper {
         let mut search = core::mem::take(&mut self.search);
         let most = AT_ONCE.min(self.per_search - search.found);
         let containers = tree.containers(search.containers);
-        let mut znodes = containers.chain(tree.ttl_znodes(search.ttl_znodes));
+        let ttl_znodes = |is_here: bool| {
+            let znodes = is_here.then(|| tree.ttl_znodes(search.ttl_znodes));
+            znodes.into_iter().flatten()
+        };
+        let [before, after] = [self.ttl_first, !self.ttl_first].map(ttl_znodes);
+        let mut znodes = before.chain(containers).chain(after);
         let (mut paths, mut len) = (Vec::new(), 0);
+        // The next search goes on here if this one may find no more. The other kind begins anew then.
+        let mut next = Search::default();
         for znode in znodes.by_ref().take(LOOKS) {
             let is_due = match znode.kind() {
                 EphemeralType::Ttl(ttl) => {
                     search.ttl_znodes = znode.number() + 1;
+                    (next.containers, next.ttl_znodes) = (0, search.ttl_znodes);
                     is_expired(&znode, ttl, now.wall_ms)
                 }
                 _ => {
                     search.containers = znode.number() + 1;
+                    (next.containers, next.ttl_znodes) = (search.containers, 0);
                     self.is_abandoned(&znode, now.wall_ms)
                 }
             };
@@ -89,10 +101,11 @@ impl Reaper {
             }
         }
         search.found += paths.len();
-        let is_over = search.found == self.per_search || znodes.next().is_none();
-        self.due = now.time + if is_over { self.interval } else { PAUSE };
-        if !is_over {
-            self.search = search;
+        self.due = now.time + self.interval;
+        if search.found == self.per_search {
+            (self.search, self.ttl_first) = (next, !self.ttl_first);
+        } else if znodes.next().is_some() {
+            (self.search, self.due) = (search, now.time + PAUSE);
         }
         paths
     }
@@ -103,7 +116,8 @@ impl Reaper {
             return false;
         }
         let stat = znode.persisted();
-        stat.cversion > 0
+        // The counter wraps around.
+        stat.cversion != 0
             || (self.never_used_ms > 0 && wall_ms.saturating_sub(stat.mtime) > self.never_used_ms)
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::world::World;
 use grevy_node::NodeConfig;
-use grevy_proto::request::Create;
+use grevy_proto::request::{Create, CreateTtl};
 use grevy_proto::{Acl, OpCode};
 use std::time::Duration;
 
@@ -82,4 +82,25 @@ fn no_more_containers_are_deleted_in_a_minute_than_allowed() {
         world.advance(Duration::from_secs(61));
         assert_eq!(containers(&world), CONTAINERS - deleted);
     }
+}
+
+#[test]
+fn a_ttl_znode_expires_although_more_containers_wait_than_may_be_deleted() {
+    let config = NodeConfig {
+        reap_per_minute: 15,
+        ..NodeConfig::default()
+    };
+    let mut world = with_containers(config);
+    let (client, _) = world.connect();
+    let create = Create {
+        path: "/brief".into(),
+        data: None,
+        acl: vec![Acl::OPEN],
+        flags: 5,
+    };
+    world.send(client, OpCode::CreateTtl, &CreateTtl { create, ttl: 1 });
+    world.sync();
+    assert!(world.tree.get("/brief").is_some());
+    (0..2).for_each(|_| world.advance(Duration::from_secs(61)));
+    assert!(world.tree.get("/brief").is_none());
 }
