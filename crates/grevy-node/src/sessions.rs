@@ -398,7 +398,10 @@ impl Node {
     /// Gives sessions more time after a pause in which this server did not run. Before any expires,
     /// clients are heard, learners report, and disconnected clients can come back.
     pub fn stood_still(&mut self, now: Now) {
-        self.clock.grant_tick(now.time);
+        // No session ends by a learner's deadlines, and nearly all of them are long past.
+        if self.peer.leads() {
+            self.clock.grant_tick(now.time);
+        }
         self.local.clock.grant_tick(now.time);
         self.read_only.clock.grant_tick(now.time);
     }
