@@ -11,6 +11,7 @@ use alloc::boxed::Box;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use grevy_proto::election::MAX_MESSAGE;
 use grevy_proto::request::{PathOnly, Reconfig};
 use grevy_proto::txn::{Txn, TxnDigest, TxnHeader, encode_entry};
 use grevy_proto::{Decode, ErrorCode, OpCode, Reader, SessionId, Zxid};
@@ -376,14 +377,17 @@ fn reconfigured(
         )
         .map_err(|error| error.code())?
         .with_version(zxid.0);
-    if next.has_several_addresses() && !config.several_addresses {
+    let text = next.to_string();
+    // Each vote carries the configuration. Nobody could be elected if votes were too long to be read.
+    let is_too_long = text.len() > MAX_MESSAGE / 2;
+    if is_too_long || next.has_several_addresses() && !config.several_addresses {
         return Err(ErrorCode::BadArguments);
     }
     // A quorum of the new configuration must be in sync already.
     if !next.quorum.is_quorum(|server| peer.is_in_sync(server)) {
         return Err(ErrorCode::NewConfigNoQuorum);
     }
-    Ok(next.to_string().into_bytes().into())
+    Ok(text.into_bytes().into())
 }
 
 /// Returns the configuration in a transaction, if it is a reconfiguration.

@@ -297,6 +297,17 @@ fn several_addresses_are_for_those_who_have_enabled_them() {
     }
 }
 
+#[test]
+fn a_configuration_that_does_not_fit_into_a_vote_is_refused() {
+    for (len, expected) in [(600_000, ErrorCode::BadArguments), (60, ErrorCode::Ok)] {
+        let (mut cluster, leader, client) = serving(1, false);
+        let joining = format!("server.9={}:2888:3888:observer;2181", "h".repeat(len));
+        let asked = join(&mut cluster, leader, client, &joining);
+        cluster.run_for(Duration::from_secs(1));
+        assert_eq!(cluster.replies(leader, client), [(asked, expected)]);
+    }
+}
+
 /// One old follower has only the reconfiguration, and the other has nothing. The leader dies before anybody hears of a commit.
 #[test]
 fn a_write_behind_a_reconfiguration_outlives_the_leader_if_it_was_acknowledged() {
