@@ -243,6 +243,19 @@ impl MarkFile {
         Ok(())
     }
 
+    /// Writes the file anew with `mark` and the newest ends, if one more end would be beyond the part that is read.
+    pub(crate) fn make_room(
+        &mut self,
+        disk: &dyn Disk,
+        dir: &Path,
+        mark: Mark,
+    ) -> Result<(), DiskError> {
+        if ENDS_START + (self.ends + 1) * END_LEN > MAX_LEN {
+            *self = Self::create(disk, dir, mark, None, &self.newest_ends)?;
+        }
+        Ok(())
+    }
+
     /// Notes the identity of the log that was begun. Not synced: without it, less is known.
     pub(crate) fn note_log(&mut self, name: Zxid, id: Option<FileId>) -> Result<(), DiskError> {
         let Some(id) = id else {
@@ -408,6 +421,23 @@ mod tests {
 
     fn found(disk: &MemDisk) -> MarkFound {
         read(disk, Path::new(DIR)).unwrap()
+    }
+
+    #[test]
+    fn the_newest_ends_are_read_after_more_logs_than_the_file_has_room_for() {
+        let (disk, dir) = (scene().0, Path::new(DIR));
+        let room = ((MAX_LEN - ENDS_START) / END_LEN) as i64;
+        let ends: Vec<_> = (1..room).map(end).collect();
+        let mut file = MarkFile::create(&disk, dir, mark(room, 0, room), None, &ends).unwrap();
+        for closed in room..room + 3 {
+            let begun = mark(closed + 1, 0, closed + 1);
+            file.begin_file(begun, Some(end(closed))).unwrap();
+            file.make_room(&disk, dir, begun).unwrap();
+            let MarkFound::Whole(found, ends) = found(&disk) else {
+                panic!("the mark is not whole");
+            };
+            assert_eq!((found, ends.last()), (begun, Some(&end(closed))));
+        }
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! server, that is the newest snapshot and log. Everything is still in memory then, but the next start
 //! would find nothing of it.
 //!
-//! Nothing is written into a directory that has taken the place of the server's own. Somebody may have
+//! Lost data is not written into a directory that has taken the place of the server's own. Somebody may have
 //! put a backup there.
 
 mod orders;
@@ -74,7 +74,8 @@ impl Lookout {
     pub fn end(&mut self, shared: &Shared, files: &mut Files) {
         self.note(shared, files);
         let disk = &**shared.store.disk();
-        let is_log_lost = files.log.is_deleted();
+        let mut older = older_logs(shared, files).into_iter();
+        let is_log_lost = files.log.is_deleted() || older.any(|path| is_missing(disk, &path));
         let mut paths = files.epochs.paths().into_iter();
         let is_harmed = is_log_lost || paths.any(|path| is_missing(disk, &path));
         if !is_harmed || elsewhere(&shared.store).is_some() {
@@ -88,7 +89,7 @@ impl Lookout {
         }
     }
 
-    /// Looks for the newest snapshot, the log and the epochs. Writes what is missing, or orders a
+    /// Looks for the newest snapshot, the logs behind it and the epochs. Writes what is missing, or orders a
     /// snapshot.
     pub fn look(&mut self, shared: &Shared, files: &mut Files) {
         if self.looked.is_some_and(|at| at.elapsed() < INTERVAL) {
@@ -98,7 +99,8 @@ impl Lookout {
         let newest = shared.snapshots.outcome().newest;
         let epochs = files.epochs.paths();
         let snapshot = newest.iter().map(|newest| newest.path.clone());
-        let paths = snapshot.chain(epochs.clone()).collect();
+        let data: Vec<_> = snapshot.chain(older_logs(shared, files)).collect();
+        let paths = data.iter().chain(&epochs).cloned().collect();
         let Some(seen) = self.scout.ask(&shared.store, paths) else {
             return;
         };
@@ -118,17 +120,16 @@ impl Lookout {
             }
             self.write_anew(shared, files, is_log_lost, lost_epochs);
         }
-        let lost_snapshot = newest.as_ref().filter(|newest| lost(&newest.path));
-        if let (Some(lost), None) = (lost_snapshot, needed.snapshot) {
-            warn!("{} was deleted; {ANEW}", lost.path.display());
+        let lost_data = data.iter().find(|path| lost(path));
+        if let (Some(lost), None) = (lost_data, needed.snapshot) {
+            warn!("{} was deleted; {ANEW}", lost.display());
             needed.snapshot = Some(last);
         }
         // A leader may have had the end of the log removed.
         let Some(wanted) = needed.snapshot.map(|wanted| wanted.min(last)) else {
             return;
         };
-        let is_written =
-            lost_snapshot.is_none() && newest.is_some_and(|newest| newest.zxid >= wanted);
+        let is_written = lost_data.is_none() && newest.is_some_and(|newest| newest.zxid >= wanted);
         if is_written && !self.scout.is_outdated() {
             info!("all data is on the disk again");
             needed.snapshot = None;
@@ -177,6 +178,13 @@ impl Lookout {
     }
 }
 
+/// Returns the complete logs that the next start needs, because no snapshot has their transactions yet.
+fn older_logs(shared: &Shared, files: &Files) -> Vec<PathBuf> {
+    let newest = shared.snapshots.outcome().newest;
+    let covered = newest.map_or(Zxid::ZERO, |newest| newest.zxid);
+    files.log.complete_behind(covered)
+}
+
 /// Writes the epochs first: they are written again if the log cannot be begun.
 fn write_anew(shared: &Shared, files: &mut Files, is_log_lost: bool) -> Result<(), Box<dyn Error>> {
     shared.store.restore_dirs()?;
@@ -197,7 +205,7 @@ fn elsewhere(store: &Store) -> Option<PathBuf> {
 fn warn_of(dir: &Path) {
     warn!(
         "{} is not the directory any more that this server began with. The server writes no lost data \
-         there, and its next start takes what is there then",
+         there, but its next snapshot and log. Its next start takes what is there then",
         dir.display()
     );
 }

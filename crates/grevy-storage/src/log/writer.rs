@@ -499,6 +499,7 @@ impl Log {
             };
             mark.begin_file(begun, self.closed)?;
             self.closed = None;
+            mark.make_room(&*self.disk, &self.dir, begun)?;
         }
         let (file, allocated) = match self.ahead.take(&path) {
             Some(len) => (self.open_file(&path, OpenMode::Write)?, len),
@@ -562,6 +563,14 @@ impl Log {
     /// The file that is being written, by the zxid in its name.
     pub fn newest(&self) -> Option<Zxid> {
         self.active.as_ref().map(|active| active.name)
+    }
+
+    /// The complete files with transactions behind `zxid`. Without `forceSync`, only the last one may be known.
+    pub fn complete_behind(&self, zxid: Zxid) -> Vec<PathBuf> {
+        let ends = self.mark.iter().flat_map(MarkFile::newest_ends);
+        let ends = ends.chain(&self.closed).filter(|end| end.zxid > zxid);
+        ends.map(|end| self.dir.join(names::log(end.file)))
+            .collect()
     }
 
     /// The directory of the logs.

@@ -135,6 +135,26 @@ fn a_server_that_stops_writes_what_was_deleted() {
 }
 
 #[test]
+fn an_older_log_that_no_snapshot_covers_is_written_anew() {
+    for stops in [false, true] {
+        let directory = crate::test_server::directory(&format!("deleted-older-{stops}"));
+        let mut server = TestServer::start(directory, &format!("{PATIENT}txnLogSizeLimitInKb=1\n"));
+        server.ok(&["create", "/before", &"x".repeat(2000)]);
+        server.ok(&["create", "/after", "x"]);
+        let first = server.data().join("version-2/log.1");
+        fs::remove_file(first).expect("it is there");
+        if stops {
+            server = TestServer::start(server.stop(), "");
+        } else {
+            wait_for(&server, "all data is on the disk again");
+            server.kill();
+            server.restart();
+        }
+        assert_eq!(server.ok(&["ls", "/"]), "after\nbefore\nzookeeper\n");
+    }
+}
+
+#[test]
 fn deleted_files_are_written_anew_from_memory() {
     for (name, prefixes) in [
         ("log", &["log."][..]),
