@@ -100,7 +100,7 @@ impl Client {
 
     /// Deletes a znode and everything below it, also znodes that others create there meanwhile. The
     /// znode need not exist. A call that fails or is dropped may have deleted some znodes; repeat
-    /// it to delete the rest.
+    /// it to delete the rest. The call goes on as long as others create znodes there without a pause, so limit its time.
     ///
     /// # Errors
     ///

@@ -12,10 +12,17 @@ use std::time::Duration;
 impl<T> Session<T> {
     /// Handles that the requested connection is open: sends the handshake.
     pub fn handle_opened(&mut self) {
-        let Phase::Opening { is_open, .. } = &mut self.phase else {
+        let limit = self.attempt_limit();
+        let Phase::Opening {
+            is_open,
+            began,
+            deadline,
+            ..
+        } = &mut self.phase
+        else {
             return;
         };
-        *is_open = true;
+        (*is_open, *deadline) = (true, *began + limit);
         #[cfg(feature = "sasl")]
         self.login.reset();
         let timeout = self.options.session_timeout.as_millis();
@@ -95,6 +102,7 @@ impl<T> Session<T> {
         self.failures.clear();
         self.failed_rounds = 0;
         self.late_attempts = 0;
+        self.opens_quickly = false;
         self.patience.unreachable = None;
         self.backoff.reset();
         self.restore(now);

@@ -20,6 +20,9 @@ use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+/// Longest session timeout that a client can ask for.
+const LONGEST_TIMEOUT: Duration = Duration::from_millis(i32::MAX as u64);
+
 /// Longest time without a ping, whatever the session timeout.
 const MAX_PING_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -35,6 +38,9 @@ const LEAST_SHARES: u32 = 3;
 /// Number of pauses between rounds for which a session timeout leaves time. The session survives if
 /// a server comes back in time.
 const PAUSES_IN_A_TIMEOUT: u32 = 4;
+
+/// One round of so many gives slow servers more time in any case. The only quick server may be cut off for good.
+const PATIENT_ROUND: u32 = 16;
 
 /// Shortest time that a server has to answer an attempt.
 const LEAST_ATTEMPT: Duration = Duration::from_millis(500);
@@ -99,6 +105,8 @@ pub struct Session<T> {
     pub(super) failed_rounds: u32,
     /// Number of attempts that ran out of time after a whole session timeout without a server.
     pub(super) late_attempts: u32,
+    /// Whether a connection has opened and ended within its share of the timeout, since a server last served the session.
+    pub(super) opens_quickly: bool,
     /// Whether the last server accepted the connection, but did not answer before it ended.
     was_turned_away: bool,
     /// Whether this attempt only asks if the session is over.
@@ -143,6 +151,7 @@ pub enum Phase {
     /// A connection is being opened, or is open and the server has not answered the handshake.
     Opening {
         server: HostPort,
+        began: Time,
         deadline: Time,
         /// Whether the connection is open.
         is_open: bool,
@@ -179,12 +188,13 @@ impl<T> Session<T> {
                 password: vec![0; 16],
             }),
             last_zxid: Zxid::ZERO,
-            timeout: options.session_timeout,
+            timeout: options.session_timeout.min(LONGEST_TIMEOUT),
             options,
             is_closing: false,
             served_at: now,
             failed_rounds: 0,
             late_attempts: 0,
+            opens_quickly: false,
             was_turned_away: false,
             is_question: false,
             next_xid: 1,
@@ -376,33 +386,52 @@ impl<T> Session<T> {
         let is_overdue = now.since(self.served_at) > self.timeout * 2;
         let was_turned_away = std::mem::take(&mut self.was_turned_away);
         self.is_question = was_turned_away && is_overdue && self.is_global;
-        let servers = u32::try_from(self.servers.len()).unwrap_or(u32::MAX);
-        let share = self.timeout / servers.max(LEAST_SHARES);
-        // Slow servers need more time. They get it when there is no session to lose: before the first
-        // one, and after its timeout has passed. Refused attempts do not count then, because servers
-        // that restart keep their sessions.
-        let doublings = match self.is_global {
-            true => self.late_attempts / servers.max(1),
-            false => self.failed_rounds,
+        // Hosts that do not even open a connection are dead, if others do so quickly. The others may only lack a leader, and
+        // the next leader gives the session just one timeout.
+        let is_patient_round = self.failed_rounds % PATIENT_ROUND == PATIENT_ROUND - 1;
+        let limit = match self.opens_quickly && self.is_global && !is_patient_round {
+            true => self.share(),
+            false => self.attempt_limit(),
         };
-        let limit = share
-            .saturating_mul(2_u32.saturating_pow(doublings))
-            .min(self.timeout);
         if let Some(server) = self.servers.next() {
             self.actions.push_back(Action::Connect(server.clone()));
             self.phase = Phase::Opening {
                 server,
-                deadline: now + limit.max(LEAST_ATTEMPT),
+                began: now,
+                deadline: now + limit,
                 is_open: false,
             };
         }
+    }
+
+    fn server_count(&self) -> u32 {
+        u32::try_from(self.servers.len()).unwrap_or(u32::MAX).max(1)
+    }
+
+    /// Returns the part of the session's timeout that each server gets at first.
+    fn share(&self) -> Duration {
+        (self.timeout / self.server_count().max(LEAST_SHARES)).max(LEAST_ATTEMPT)
+    }
+
+    /// Returns the time for one attempt. Slow servers get more before the first session, and after a session's timeout has
+    /// passed. Refused attempts do not count then, because servers that restart keep their sessions.
+    pub(super) fn attempt_limit(&self) -> Duration {
+        let doublings = match self.is_global {
+            true => self.late_attempts / self.server_count(),
+            false => self.failed_rounds,
+        };
+        let limit = self.share().saturating_mul(2_u32.saturating_pow(doublings));
+        limit.min(self.timeout).max(LEAST_ATTEMPT)
     }
 
     /// Leaves a lost connection, and goes on to the next server after a pause.
     fn leave(&mut self, reason: &str, now: Time) {
         match self.phase {
             Phase::Serving(_) => self.served_at = now,
-            Phase::Opening { is_open, .. } => self.was_turned_away = is_open,
+            Phase::Opening { is_open, began, .. } => {
+                self.was_turned_away = is_open;
+                self.opens_quickly |= is_open && now.since(began) < self.share();
+            }
             Phase::Resting { .. } | Phase::Over(_) => {}
         }
         self.disconnected(reason);

@@ -174,6 +174,27 @@ fn refused_attempts_do_not_give_a_silent_server_more_time() {
     assert_eq!(limits_of_attempts(&mut driver, 1), [2]);
 }
 
+/// The next leader gives the session one timeout. Long attempts at dead hosts would use that up.
+#[test]
+fn only_open_connections_get_more_time_after_a_server_without_a_leader_has_closed_one() {
+    let mut driver = Driver::connected();
+    driver.lose();
+    assert_eq!(limits_of_attempts(&mut driver, 5), [2, 2, 2, 4, 6]);
+    let open = |driver: &mut Driver| {
+        while !matches!(driver.actions().last(), Some(Action::Connect(_))) {
+            driver.pass_to_timeout();
+        }
+        driver.session.handle_opened();
+    };
+    open(&mut driver);
+    driver.lose();
+    assert_eq!(limits_of_attempts(&mut driver, 3), [2, 2, 2]);
+    open(&mut driver);
+    assert_eq!(driver.session.next_timeout(), Some(driver.now + TIMEOUT));
+    let limits = limits_of_attempts(&mut driver, 16);
+    assert_eq!(limits.iter().filter(|limit| **limit > 2).count(), 1);
+}
+
 #[test]
 fn attempts_are_short_again_after_a_read_only_server_has_served() {
     let mut driver = Driver::new(&["a"], |options| options.can_be_read_only = true);
@@ -181,4 +202,11 @@ fn attempts_are_short_again_after_a_read_only_server_has_served() {
     driver.connect(true);
     driver.session.handle_lost("reset", driver.now);
     assert_eq!(limits_of_attempts(&mut driver, 2), [2, 4]);
+}
+
+#[test]
+fn the_longest_duration_is_accepted_as_session_timeout() {
+    let mut driver = Driver::new(&["a"], |options| options.session_timeout = Duration::MAX);
+    driver.connect(false);
+    assert_eq!(driver.session.timeout(), TIMEOUT);
 }
