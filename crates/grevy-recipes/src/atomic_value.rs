@@ -4,7 +4,7 @@
 //! 1. Read the znode's data and version.
 //! 2. Set the new data, on condition that the version is still the same. If the znode is missing,
 //!    create it instead.
-//! 3. If somebody else was faster, go to 1.
+//! 3. If somebody else was faster, go to 1. A slow process may never win beside one that writes without a pause.
 //!
 //! **Session loss.** Nothing is held, and the znode is persistent. If the answer to the write is
 //! lost, the error says so: the change may have been made or not, and is not made again.

@@ -167,6 +167,13 @@ impl Membership {
     /// # });
     /// ```
     pub async fn set_data(&self, data: &[u8]) -> Result<(), Error> {
+        self.set_once(data).await?;
+        // The write has used up the watch.
+        self.hold.set_guard().await;
+        Ok(())
+    }
+
+    async fn set_once(&self, data: &[u8]) -> Result<(), Error> {
         let path = self.hold.path();
         let mut version = self.version().await?;
         loop {

@@ -7,6 +7,7 @@ use grevy_client::{
     Zxid,
 };
 use std::pin::{Pin, pin};
+use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Waker};
 use std::time::Duration;
 use tokio::task::coop::unconstrained;
@@ -44,7 +45,7 @@ pub struct Hold {
     /// Whether a later holder's znode may have the same name.
     has_fixed_name: bool,
     /// A watch that fires if anybody touches a znode with such a name.
-    guard: Option<OneshotWatch>,
+    guard: Mutex<Option<OneshotWatch>>,
     is_released: bool,
 }
 
@@ -86,14 +87,18 @@ impl Hold {
     /// deletion must be sure that the znode is still this one.
     pub(crate) async fn create_at(client: &Client, path: &str, data: &[u8]) -> Result<Self, Error> {
         let created = client.create_owned(path, data, &endless()).await?;
-        let mut hold = Self::new(client, created, true);
-        // The deletion looks at the znode first if there is no watch.
-        if let Ok((Some(stat), watch)) = client.exists_and_watch(path).await
-            && stat.czxid == hold.token
-        {
-            hold.guard = Some(watch);
-        }
+        let hold = Self::new(client, created, true);
+        hold.set_guard().await;
         Ok(hold)
+    }
+
+    /// Watches the znode as it is now. Without such a watch, the deletion looks at the znode first.
+    pub(crate) async fn set_guard(&self) {
+        if let Ok((Some(stat), watch)) = self.client.exists_and_watch(&self.path).await
+            && stat.czxid == self.token
+        {
+            *self.guard.lock().unwrap_or_else(PoisonError::into_inner) = Some(watch);
+        }
     }
 
     fn new(client: &Client, created: Created, has_fixed_name: bool) -> Self {
@@ -102,7 +107,7 @@ impl Hold {
             path: created.path,
             token: created.stat.czxid,
             has_fixed_name,
-            guard: None,
+            guard: Mutex::new(None),
             is_released: false,
         }
     }
@@ -331,7 +336,8 @@ impl Hold {
                 .poll(&mut Context::from_waker(Waker::noop()))
                 .is_pending()
         };
-        self.client.state() == SessionState::Connected && self.guard.as_mut().is_some_and(is_silent)
+        let guard = self.guard.get_mut().unwrap_or_else(PoisonError::into_inner);
+        self.client.state() == SessionState::Connected && guard.as_mut().is_some_and(is_silent)
     }
 
     /// Notes that the znode is gone, so that nothing is left to give up.

@@ -129,3 +129,13 @@ async fn a_deleted_member_that_leaves_does_not_remove_its_successor() {
     old.leave().await.unwrap();
     assert!(new.verify().await.unwrap());
 }
+
+#[tokio::test]
+async fn a_dropped_membership_ends_before_the_next_request_also_after_new_data() {
+    let server = TestServer::new("member-dropped");
+    let group = Group::new(&server.client().await, "/workers");
+    let membership = group.join("a", b"idle").await.unwrap();
+    membership.set_data(b"busy").await.unwrap();
+    drop(membership);
+    assert!(group.members().await.unwrap().is_empty());
+}
