@@ -600,6 +600,16 @@ mod tests {
     }
 
     #[test]
+    fn a_report_of_many_sessions_is_read_although_requests_must_be_short() {
+        let report = Packet::Ping {
+            zxid: Zxid(1),
+            heard: Some(vec![(SessionId(1), 4000); 10_000]),
+        };
+        let bytes = report.to_bytes();
+        assert_eq!(Packet::parse(&bytes, 8192), Ok(Some((report, bytes.len()))));
+    }
+
+    #[test]
     fn only_restores_may_be_longer_than_the_limit() {
         for (session, is_read) in [(SessionId::NONE, true), (SessionId(1), false)] {
             let mut entry = session.to_bytes();

@@ -15,6 +15,8 @@ use alloc::vec::Vec;
 
 /// Length of the longest restore.
 const LONGEST: i32 = restore::MAX_RESTORE as i32;
+/// Bytes that a learner's report of its sessions may have in any case. Their number does not depend on `jute.maxbuffer`.
+const REPORT: usize = 2 << 20;
 /// Largest number of identities in one forwarded request.
 const MAX_IDS: usize = 4096;
 
@@ -204,6 +206,7 @@ fn bounded<'a>(
     // Only a transaction can be a restore, and its header must be there to tell.
     let limit = match is_long && matches!(kind, kind::PROPOSAL | kind::INFORM) && len <= LONGEST {
         true => restore::longest(ahead.take(restore::HEADER).map_err(field)?, limit),
+        false if kind == kind::PING => limit.max(REPORT),
         false => limit,
     };
     match usize::try_from(len) {

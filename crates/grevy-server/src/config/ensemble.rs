@@ -67,7 +67,9 @@ impl EnsembleSettings {
             read_only_mode: reader.flag("readonlymode.enabled"),
             election_bind_tries: reader.limit("electionPortBindRetry"),
             election_connect_timeout: reader.duration("cnxTimeout"),
-            election_read_timeout: reader.time("quorumCnxnTimeoutMs"),
+            election_read_timeout: reader
+                .time("quorumCnxnTimeoutMs")
+                .filter(|time| !time.is_zero()),
             min_notification_interval: reader.duration("fastleader.minNotificationInterval"),
             max_notification_interval: reader.duration("fastleader.maxNotificationInterval"),
             leader_serves: reader.flag("leaderServes"),

@@ -167,7 +167,9 @@ fn of_data(parts: &Parts) -> [Limit; 3] {
     );
     let last = i32::MAX.unsigned_abs().into();
     let sequence = Limit::new("sequence_numbers", next.into(), last, "numbers").at(path);
-    let zxids = Limit::new("zxids", zxid.counter().into(), u32::MAX.into(), "zxids");
+    let mut zxids = Limit::new("zxids", zxid.counter().into(), u32::MAX.into(), "zxids");
+    // A server that runs alone goes on into the next epoch unnoticed, and nobody can bring that forward.
+    zxids.is_near &= !parts.driver.is_alone();
     [
         length,
         sequence.advise(

@@ -1,7 +1,7 @@
 //! Reads memory, processor time and open files of this process from `/proc`, where it exists.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -59,12 +59,27 @@ impl Usage {
 pub fn memory_limit() -> u64 {
     let machine = fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let machine = kilobytes(&machine, "MemTotal:");
-    // In a container, the control group is mounted here.
-    let group = fs::read_to_string("/sys/fs/cgroup/memory.max").unwrap_or_default();
-    match group.trim().parse() {
-        Ok(group) if group < machine || machine == 0 => group,
-        _ => machine,
-    }
+    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let limit = |file: PathBuf| fs::read_to_string(file).ok()?.trim().parse().ok();
+    let limits = limit_files(&groups).into_iter().filter_map(limit);
+    let least = limits.chain((machine > 0).then_some(machine)).min();
+    least.unwrap_or(0)
+}
+
+/// Returns the files that may limit the memory of these control groups: their own, and those of all groups above them.
+/// A container sees only its own group, at the top.
+fn limit_files(groups: &str) -> Vec<PathBuf> {
+    let files = |line: &str| {
+        let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
+        let (top, file) = match controllers {
+            "" => ("/sys/fs/cgroup", "memory.max"),
+            "memory" => ("/sys/fs/cgroup/memory", "memory.limit_in_bytes"),
+            _ => return None,
+        };
+        let file = |group| Path::new(top).join(group).join(file);
+        Some(Path::new(group).ancestors().map(file).collect::<Vec<_>>())
+    };
+    groups.lines().filter_map(files).flatten().collect()
 }
 
 /// Memory of the machine and of this process, in bytes; 0 where unknown.
@@ -153,6 +168,19 @@ mod tests {
         );
         assert_eq!(kilobytes("VmRSS: many\n", "VmRSS:"), 0);
     }
+
+    #[test]
+    fn limits_of_memory_are_looked_for_in_all_groups_above_the_own() {
+        let groups = "5:cpu:/other\n4:memory:/\n0::/system.slice/grevy.service\n";
+        let expected = [
+            "/sys/fs/cgroup/memory/memory.limit_in_bytes",
+            "/sys/fs/cgroup/system.slice/grevy.service/memory.max",
+            "/sys/fs/cgroup/system.slice/memory.max",
+            "/sys/fs/cgroup/memory.max",
+        ];
+        assert_eq!(limit_files(groups), expected.map(PathBuf::from));
+    }
+
     #[test]
     fn usage_of_this_process_is_known() {
         let usage = Usage::now();

@@ -60,15 +60,17 @@ pub async fn connect_to_any(addresses: &Addresses, limit: Duration) -> io::Resul
 const PROBES: u32 = 3;
 /// Shortest limit that the system's probes allow: they are whole seconds apart.
 pub(super) const SHORTEST_SILENCE: Duration = Duration::from_secs(6);
+/// Longest limit that the system's probes allow: Linux sends the first one within 32,767 s.
+const LONGEST_SILENCE: Duration = Duration::from_secs(2 * 32_767);
 
 /// Has the system probe whether the machine at the other end still exists, for connections that may
 /// be silent for long. Returns the time after which it counts as gone: `silence`, unless that is
-/// too short.
+/// too short or too long.
 ///
 /// # Errors
 /// If the system refuses.
 pub fn probe(stream: &TcpStream, silence: Duration) -> io::Result<Duration> {
-    let silence = silence.max(SHORTEST_SILENCE);
+    let silence = silence.clamp(SHORTEST_SILENCE, LONGEST_SILENCE);
     let probes = TcpKeepalive::new()
         .with_time(silence / 2)
         .with_interval(silence / 2 / PROBES)
@@ -146,6 +148,17 @@ mod tests {
             error.to_string().starts_with(&nobody.to_string()),
             "{error}"
         );
+    }
+
+    #[tokio::test]
+    async fn probes_are_accepted_for_any_sync_limit() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap());
+        let stream = stream.await.unwrap();
+        for (seconds, expected) in [(1, 6), (10, 10), (90_000, 65_534)] {
+            let silence = probe(&stream, Duration::from_secs(seconds)).unwrap();
+            assert_eq!(silence.as_secs(), expected);
+        }
     }
 
     #[tokio::test]

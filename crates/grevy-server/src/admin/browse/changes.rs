@@ -27,7 +27,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 const MOST: usize = 100;
 /// Changes within a pause that are too many to watch, because each costs the server some work.
 const TOO_MANY: usize = 1000;
-/// Time between two signs of life.
+/// Longest time between two signs of life.
 const BEAT: Duration = Duration::from_secs(3);
 
 /// Sends changes until the visitor goes away.
@@ -68,7 +68,7 @@ async fn pass_on(
     lines: Sender<io::Result<Bytes>>,
     place: OwnedSemaphorePermit,
 ) {
-    let mut beat = interval(BEAT);
+    let mut beat = interval(BEAT.min(client.timeout / 3));
     let mut changes: Vec<Value> = Vec::new();
     let (mut count, mut due) = (0, Instant::now());
     loop {

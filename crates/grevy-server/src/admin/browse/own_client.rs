@@ -32,6 +32,8 @@ pub(super) struct OwnClient {
     /// Bytes that have come and are not handled.
     received: Vec<u8>,
     xid: i32,
+    /// The timeout that the session got.
+    pub(super) timeout: Duration,
 }
 
 impl OwnClient {
@@ -79,6 +81,7 @@ impl OwnClient {
             stream: near,
             received: Vec::new(),
             xid: 0,
+            timeout: SESSION,
         };
         let request = ConnectRequest {
             protocol_version: 0,
@@ -91,10 +94,12 @@ impl OwnClient {
         client.send(|out| request.encode(out)).await?;
         let answer = client.next().await?;
         let response = ConnectResponse::decode(&mut Reader::new(&answer));
-        match response.is_ok_and(|response| response.timeout > 0) {
-            true => Ok(client),
-            false => Err(io::Error::other("it was refused")),
+        let granted = response.map_or(0, |response| response.timeout);
+        if granted <= 0 {
+            return Err(io::Error::other("it was refused"));
         }
+        client.timeout = Duration::from_millis(granted.unsigned_abs().into());
+        Ok(client)
     }
 
     /// Sends a request and waits for its answer: the code, and the record. Passes over events.

@@ -346,3 +346,12 @@ fn a_list_of_servers_is_found_under_the_name_that_java_reads() {
     assert!(warning.contains(java), "{warning}");
     assert_eq!(loaded.config.my_id, Some(1));
 }
+
+#[test]
+fn no_time_to_read_from_an_election_port_means_the_sync_limit() {
+    for (millis, expected) in [(-1, None), (0, None), (7, Some(Duration::from_millis(7)))] {
+        let text = format!("{THREE}\nquorumCnxnTimeoutMs={millis}\n");
+        let loaded = load_with(&text, &[("/data/myid", "2\n")], &[]).expect("good");
+        assert_eq!(loaded.config.ensemble.election_read_timeout, expected);
+    }
+}
