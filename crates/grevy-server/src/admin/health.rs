@@ -17,7 +17,7 @@ pub(super) async fn health(State(admin): State<Admin>) -> Response {
 pub(super) async fn ready(State(admin): State<Admin>) -> Response {
     let why = apart(move || {
         let parts = admin.parts();
-        match parts.storage.is_stopping() {
+        match parts.serving.is_parting() || parts.storage.is_stopping() {
             true => Some("the server is stopping".to_owned()),
             false => parts.driver.not_serving(),
         }

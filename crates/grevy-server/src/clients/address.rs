@@ -39,7 +39,8 @@ impl ClientPort {
         };
         let mut configured = self.configured.lock();
         if *configured == member.client {
-            return;
+            // The listener tries again if the address was taken before.
+            return self.wanted.send_modify(|_| ());
         }
         configured.clone_from(&member.client);
         if member.client.is_none() && self.is_static {

@@ -59,6 +59,12 @@ fn ports_move_and_connections_stay() {
     server.wait_until(|| wanted().is_some_and(|w| w.port == c3.port()), "it knows");
     client.create("/behind", b"", 0);
     assert!(is_open(c2), "the new port is taken, and the old one stays");
+    drop(taken);
+    assert_eq!(client.reconfigure(&line(q2, e2, c3)), ErrorCode::Ok);
+    server.wait_until(
+        || is_open(c3),
+        "the same configuration tries the port again",
+    );
 }
 
 #[test]
