@@ -69,7 +69,7 @@ impl Peer {
         self.voter_status = VoterStatus::Refuted;
         self.common.warn(
             "this server has data, and its ensemble has other data, which does not include it and \
-             would take its place: this server keeps all its files and takes no part. To give up what it has, stop it, move the folder version-2 out of its data directory, and start \
+             would take its place: this server keeps all its files and takes no part. To give up what it has, stop it, move the folder version-2 out of its dataDir and dataLogDir, and start \
              it again. To keep it, start it alone, by a zoo.cfg without server lines, save the znodes \
              with `grevy export`, and add them to the ensemble with `grevy import`",
         );
