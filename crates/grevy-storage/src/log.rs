@@ -6,6 +6,7 @@
 
 mod ahead;
 mod blocks;
+mod bookmarks;
 mod chain;
 mod files;
 mod need;
@@ -26,8 +27,11 @@ pub use truncate::TruncateError;
 pub use writer::{Committed, Log, LogError, follows};
 
 pub(crate) use ahead::NEXT;
+pub(crate) use bookmarks::Bookmarks;
 pub(crate) use files::is_named_right;
-pub(crate) use range::{Range, copy as copy_range, read as read_range, visit as visit_range};
+pub(crate) use range::{
+    Range, copy as copy_range, last_until, read as read_range, visit as visit_range,
+};
 pub(crate) use record::time;
 pub(crate) use take_over::{COPY, open_own};
 pub(crate) use writer::Resume;

@@ -3,7 +3,9 @@
 use crate::disk::{DirWatch, Disk, DiskError, DiskOp, OpenMode, Place};
 use crate::epochs::Epochs;
 use crate::held::Held;
-use crate::log::{self, Entries, Log, LogError, LogOptions, Part, Resume, TruncateError};
+use crate::log::{
+    self, Bookmarks, Entries, Log, LogError, LogOptions, Part, Resume, TruncateError,
+};
 use crate::names::{self, Name};
 use crate::purge::{self, Order, Purged, ReadBack, Spared};
 use crate::readers::Readers;
@@ -117,6 +119,7 @@ pub struct Store {
     dirs: Dirs,
     options: OpenOptions,
     readers: Readers,
+    bookmarks: Bookmarks,
     read_back: Arc<Mutex<ReadBack>>,
     /// Number of purges that somebody waits for.
     urgent_purges: Arc<AtomicUsize>,
@@ -169,6 +172,7 @@ impl Store {
             dirs,
             options,
             readers: Readers::default(),
+            bookmarks: Bookmarks::default(),
             read_back: Arc::new(Mutex::new(ReadBack::new(Arc::clone(&urgent_purges)))),
             urgent_purges,
             held: Arc::new(Mutex::new(held)),
@@ -387,7 +391,7 @@ impl Store {
     /// Copies the transactions after `after` up to `until`, for a backup: as many as fit into
     /// `max_bytes`, and at least one if there is any. `None` if the log does not prove that each of
     /// them follows the one before, for example because the first ones were purged. All of them must
-    /// be committed.
+    /// be committed. A copy that begins where a recent one ended does not read the log before that.
     pub fn copy_log(
         &self,
         after: Zxid,
@@ -401,7 +405,18 @@ impl Store {
             snapshots: &self.snapshot_zxids()?,
             max_bytes,
         };
-        log::copy_range(&*self.disk, &self.dirs.logs(), range)
+        self.bookmarks.with(after, |bookmark| {
+            log::copy_range(&*self.disk, &self.dirs.logs(), range, bookmark)
+        })
+    }
+
+    /// Returns when the last transaction up to `until` that the log has was decided, in ms since 1970.
+    pub fn decided_at(&self, until: Zxid) -> Result<Option<i64>, DiskError> {
+        let _reading = self.readers.begin(until);
+        let last = self.bookmarks.with(until, |bookmark| {
+            log::last_until(&*self.disk, &self.dirs.logs(), until, bookmark)
+        });
+        Ok(last?.map(|(_, time)| time))
     }
 
     fn snapshot_zxids(&self) -> Result<Vec<Zxid>, DiskError> {

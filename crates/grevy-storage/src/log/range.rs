@@ -1,6 +1,7 @@
 //! Reads a part of the history back, for a learner that is a little behind, for a backup, or for a
 //! client that was away.
 
+use super::bookmarks::{self, Bookmark};
 use super::chain::Chain;
 use super::files::files;
 use super::{LogReader, Step, record};
@@ -36,7 +37,7 @@ pub(crate) fn read(
 ) -> Result<Option<Entries>, DiskError> {
     let mut bytes = 0;
     let mut entries = Entries::new();
-    let walked = walk(disk, dir, range, &mut |zxid, entry| {
+    let walked = walk(disk, dir, range, &mut None, &mut |zxid, entry| {
         bytes += entry.len() as u64;
         let fits = entry.len() <= max_entry && bytes <= range.max_bytes;
         if fits {
@@ -59,11 +60,13 @@ pub struct Part {
 }
 
 /// Copies the transactions of a range, as many as fit into its limit, and at least one if there is
-/// any. `None` if the files in `dir` do not show that each follows the one before.
+/// any. `None` if the files in `dir` do not show that each follows the one before. Begins at
+/// `bookmark`, and moves it to the last one.
 pub(crate) fn copy(
     disk: &dyn Disk,
     dir: &Path,
     range: Range<'_>,
+    bookmark: &mut Option<Bookmark>,
 ) -> Result<Option<Part>, DiskError> {
     let mut part = Part {
         log: header::log_header().to_vec(),
@@ -71,20 +74,11 @@ pub(crate) fn copy(
         time: None,
     };
     if range.after == range.until {
-        visit(
-            disk,
-            dir,
-            range.after,
-            range.after,
-            &[],
-            &mut |zxid, entry| {
-                part.time = record::time(entry).filter(|_| zxid == range.after);
-                false
-            },
-        )?;
+        let last = last_until(disk, dir, range.after, bookmark)?;
+        part.time = last.and_then(|(zxid, time)| (zxid == range.after).then_some(time));
         return Ok(Some(part));
     }
-    let walked = walk(disk, dir, range, &mut |zxid, entry| {
+    let walked = walk(disk, dir, range, bookmark, &mut |zxid, entry| {
         let fits = part.time.is_none() || (part.log.len() + entry.len()) as u64 <= range.max_bytes;
         if fits {
             record::put(entry, &mut part.log);
@@ -94,6 +88,39 @@ pub(crate) fn copy(
         fits
     })?;
     Ok((walked != Walked::Broken).then_some(part))
+}
+
+/// Returns the zxid and the time of the last transaction up to `until` that the log has. Begins at `bookmark`,
+/// and moves it to that transaction.
+pub(crate) fn last_until(
+    disk: &dyn Disk,
+    dir: &Path,
+    until: Zxid,
+    bookmark: &mut Option<Bookmark>,
+) -> Result<Option<(Zxid, i64)>, DiskError> {
+    let mut last = None;
+    let mut find = || -> Result<(), DiskError> {
+        let Some(file) = files(disk, dir)?.into_iter().rfind(|&file| file <= until) else {
+            return Ok(());
+        };
+        let mut reader = bookmarks::open(disk, dir, file, *bookmark)?;
+        while let Step::Record(record) = reader.read()?
+            && record.zxid <= until
+        {
+            let (offset, zxid) = (record.offset, record.zxid);
+            *bookmark = Some(Bookmark { file, offset, zxid });
+            last = record.time().map(|time| (zxid, time));
+            if zxid == until {
+                break;
+            }
+        }
+        Ok(())
+    };
+    match find() {
+        // The file was purged meanwhile, or may not be read.
+        Err(error) if error.is_out_of_reach() => Ok(None),
+        found => found.map(|()| last),
+    }
 }
 
 /// The end of a walk.
@@ -107,14 +134,16 @@ enum Walked {
     Broken,
 }
 
-/// Hands the transactions of a range to `visit`, until that returns false.
+/// Hands the transactions of a range to `visit`, until that returns false. Begins at `bookmark`, and moves
+/// it to the last one that was taken.
 fn walk(
     disk: &dyn Disk,
     dir: &Path,
     range: Range<'_>,
+    bookmark: &mut Option<Bookmark>,
     visit: &mut dyn FnMut(Zxid, &[u8]) -> bool,
 ) -> Result<Walked, DiskError> {
-    match try_walk(disk, dir, range, visit) {
+    match try_walk(disk, dir, range, bookmark, visit) {
         // The file was purged meanwhile, or may not be read.
         Err(error) if error.is_out_of_reach() => Ok(Walked::Broken),
         other => other,
@@ -125,6 +154,7 @@ fn try_walk(
     disk: &dyn Disk,
     dir: &Path,
     range: Range<'_>,
+    bookmark: &mut Option<Bookmark>,
     visit: &mut dyn FnMut(Zxid, &[u8]) -> bool,
 ) -> Result<Walked, DiskError> {
     let Range { after, until, .. } = range;
@@ -133,7 +163,7 @@ fn try_walk(
     let mut anchored = range.snapshots.contains(&after) || after == Zxid::ZERO;
     let mut chain = Chain::new(disk, dir, after, range.snapshots)?;
     for &file in files.get(start..).unwrap_or_default() {
-        let mut reader = LogReader::open(disk, &dir.join(names::log(file)))?;
+        let mut reader = bookmarks::open(disk, dir, file, *bookmark)?;
         loop {
             let record = match reader.read()? {
                 Step::Record(record) => record,
@@ -154,7 +184,9 @@ fn try_walk(
             if !visit(record.zxid, record.entry) {
                 return Ok(Walked::Short);
             }
-            if record.zxid == until {
+            let (offset, zxid) = (record.offset, record.zxid);
+            *bookmark = Some(Bookmark { file, offset, zxid });
+            if zxid == until {
                 return Ok(Walked::Whole);
             }
         }

@@ -121,6 +121,15 @@ impl LogReader {
         self.base + self.pos as u64
     }
 
+    /// Goes on at `offset` if the record of `zxid` begins there, or else at the start of the file.
+    pub(super) fn skip_to(&mut self, offset: u64, zxid: Zxid) -> Result<(), DiskError> {
+        (self.buf, self.base, self.pos) = (Vec::new(), offset, 0);
+        if !(self.fill(PREFIX)? && self.frame()?.is_ok_and(|(found, _)| found == zxid)) {
+            (self.buf, self.base, self.pos) = (Vec::new(), 0, 0);
+        }
+        Ok(())
+    }
+
     /// Reads the next record. After a [`Step::End`], the same end is returned again.
     pub fn read(&mut self) -> Result<Step<'_>, DiskError> {
         if self.offset() == 0

@@ -128,6 +128,46 @@ fn backups_get_as_much_of_the_log_as_fits() {
 }
 
 #[test]
+fn followers_of_a_long_log_read_only_what_is_new() {
+    const LAST: u32 = 60_000;
+    let (disk, mut opened) = begun();
+    append(&mut opened.log, (1..=LAST).map(|n| z(0, n)));
+    opened.log.commit().unwrap();
+    let cost = |after: u32, until: u32| {
+        let before = disk.ops();
+        let part = opened.store.copy_log(z(0, after), z(0, until), u64::MAX);
+        let part = part.unwrap().unwrap();
+        assert_eq!((part.last, part.time), (z(0, until), Some(1)));
+        disk.ops() - before
+    };
+    let short = cost(1, 2);
+    assert!(cost(LAST - 9, LAST - 8) > short, "the log is long");
+    // Two followers take turns, and one asks again when nothing has happened.
+    for (after, until) in [(8, 4), (7, 6), (4, 4), (6, 0), (4, 0), (0, 0)] {
+        let found = cost(LAST - after, LAST - until);
+        assert!(found <= short, "{after}: {found} > {short}");
+    }
+}
+
+#[test]
+fn a_log_that_was_replaced_since_the_last_copy_is_read_from_its_start() {
+    let (disk, mut opened) = begun();
+    append(&mut opened.log, (1..=9).map(|n| z(0, n)));
+    opened.log.commit().unwrap();
+    let copy = |after, until| opened.store.copy_log(z(0, after), z(0, until), u64::MAX);
+    let expected = copy(5, 9).unwrap().unwrap();
+    copy(4, 5).unwrap().unwrap();
+    let mut reader = LogReader::open(&disk, &path("log.1")).unwrap();
+    reader.read().unwrap();
+    let Step::Record(second) = reader.read().unwrap() else {
+        panic!("no record");
+    };
+    let second = second.offset as usize..second.end as usize;
+    disk.rot(path("log.1"), |data| drop(data.drain(second)));
+    assert_eq!(copy(5, 9).unwrap(), Some(expected));
+}
+
+#[test]
 fn an_entry_that_a_learner_may_not_take_is_left_to_a_snapshot() {
     let (disk, mut opened) = begun();
     append(&mut opened.log, (1..4).map(|n| z(0, n)));
