@@ -64,8 +64,7 @@ struct Inner {
     restores: RateLimiter,
     /// Held while a backup is being restored.
     restoring: Mutex<()>,
-    /// Held while a part of the log is copied.
-    copying: Arc<Mutex<()>>,
+    log_copies: reports::Reports,
     reports: reports::Reports,
     connection_reports: reports::Reports,
     /// The state of the API behind the page.
@@ -84,7 +83,7 @@ impl Admin {
             snapshots: RateLimiter::new(interval),
             restores: RateLimiter::new(interval),
             restoring: Mutex::default(),
-            copying: Arc::default(),
+            log_copies: reports::Reports::default(),
             reports: reports::Reports::default(),
             connection_reports: reports::Reports::default(),
             desk: browse::Desk::new(workers),

@@ -1,4 +1,5 @@
 //! Limits the reports on all watches, ephemeral znodes or connections, which may take seconds and hundreds of megabytes.
+//! Copies of the log are limited in the same way.
 //!
 //! One is made at a time, and only while the earlier ones that are not sent yet leave room.
 
@@ -76,25 +77,31 @@ impl Reports {
         command: &'static str,
         look_up: impl FnOnce() -> Facts + Send + 'static,
     ) -> Response {
+        let write = move || (reply::text_of_facts(command, look_up()).into(), ());
+        match self.make(write).await {
+            Ok((body, ())) => reply::json_text(StatusCode::OK, body),
+            Err(why) => reply::error(StatusCode::SERVICE_UNAVAILABLE, command, why),
+        }
+    }
+
+    /// Returns the bytes from `write` as a body, with its other result. Tells the reason if `write` cannot be called.
+    pub(super) async fn make<R: Send + 'static>(
+        &self,
+        write: impl FnOnce() -> (Bytes, R) + Send + 'static,
+    ) -> Result<(axum::body::Body, R), &'static str> {
         let Some(turn) = self.take_turn().await else {
-            let why = "other clients have not read their long reports yet; try again later";
-            return reply::error(StatusCode::SERVICE_UNAVAILABLE, command, why);
+            return Err("other clients have not read their long reports yet; try again later");
         };
         // The turn lasts until the report is made, even if the client hangs up.
-        let make = move || (turn, reply::text_of_facts(command, look_up()));
-        let Some((mut turn, text)) = self.run(make).await else {
+        let Some((mut turn, (rest, result))) = self.run(move || (turn, write())).await else {
             let why = "the server cannot start a thread for reports; check its limit of processes and restart it";
-            return reply::error(StatusCode::SERVICE_UNAVAILABLE, command, why);
+            return Err(why);
         };
         *turn = Instant::now();
         // Nobody else takes room during this turn.
-        let bytes = text.len().min(self.room.available_permits()) as u32;
+        let bytes = rest.len().min(self.room.available_permits()) as u32;
         let _room = self.room.clone().try_acquire_many_owned(bytes).ok();
-        let rest = text.into();
-        reply::json_text(
-            StatusCode::OK,
-            axum::body::Body::new(Unsent { rest, _room }),
-        )
+        Ok((axum::body::Body::new(Unsent { rest, _room }), result))
     }
 
     /// Has the thread for reports call `make`. Returns `None` if there is no such thread.

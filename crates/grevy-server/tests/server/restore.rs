@@ -5,6 +5,8 @@ use crate::ensemble::Ensemble;
 use crate::test_server::{TestServer, exchange};
 use grevy_proto::{ErrorCode, OpCode};
 use serde_json::{Value, json};
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::time::SystemTime;
 
 const EVERYBODY: &str = "Authorization: ip\r\n";
@@ -237,4 +239,29 @@ fn the_log_is_handed_out_behind_any_transaction() {
     let off = TestServer::new("transactions-off", "admin.snapshot.enabled=false\n");
     let (status, ..) = off.http("GET /commands/transactions?after=0x0", EVERYBODY, "");
     assert_eq!(status, 503);
+}
+
+#[test]
+fn no_log_is_copied_while_unsent_copies_fill_the_room() {
+    let server = TestServer::new("transactions-unread", "");
+    let mut client = Client::connect(server.address);
+    for number in 0..24 {
+        client.create(&format!("/{number}"), &vec![1; 1_000_000], 0);
+    }
+    // Reads only the status of the answer.
+    let ask = || {
+        let admin = server.admin.expect("an admin server");
+        let mut stream = TcpStream::connect(admin).expect("it listens");
+        let request =
+            format!("GET /commands/transactions?after=0x0 HTTP/1.1\r\nHost: x\r\n{EVERYBODY}\r\n");
+        stream.write_all(request.as_bytes()).expect("it reads");
+        let mut start = [0; 12];
+        stream.read_exact(&mut start).expect("it answers");
+        (String::from_utf8_lossy(&start[9..]).into_owned(), stream)
+    };
+    let unread = [ask(), ask(), ask()];
+    let statuses = unread.each_ref().map(|(status, _)| status.as_str());
+    assert_eq!(statuses, ["200", "200", "503"]);
+    drop(unread);
+    assert_eq!(ask().0, "200");
 }
