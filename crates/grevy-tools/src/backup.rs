@@ -6,6 +6,7 @@ pub mod admin_server;
 pub mod restore;
 pub mod take;
 
+mod histories;
 mod history;
 mod http;
 mod leftovers;

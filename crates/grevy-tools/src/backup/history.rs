@@ -11,6 +11,8 @@ use std::collections::BTreeSet;
 
 /// The folder of the pieces.
 pub const FOLDER: &str = "log";
+/// The format of times in names.
+pub const TIME: &str = "%Y%m%dT%H%M%S%.3fZ";
 
 /// A piece of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,7 +43,7 @@ impl Piece {
 
     /// Returns the name.
     pub fn name(&self) -> String {
-        let until = self.until.strftime("%Y%m%dT%H%M%S%.3fZ");
+        let until = self.until.strftime(TIME);
         format!("{:x}-{:x}-{until}", self.after.0, self.last.0)
     }
 
@@ -138,9 +140,11 @@ pub struct Way {
     pub backup: Zxid,
     /// The log to follow from there.
     pub pieces: Vec<Piece>,
+    /// The piece with the backup's own last transaction, if the way relies on the log.
+    pub witness: Option<Piece>,
 }
 
-/// The backups and the log in a place.
+/// The backups and the log of one history in a place.
 #[derive(Debug, Clone)]
 pub struct History {
     backups: BTreeSet<Zxid>,
@@ -154,6 +158,22 @@ impl History {
             backups: backups.into_iter().collect(),
             chains: Chain::all(pieces),
         }
+    }
+
+    /// The newest chain.
+    pub fn chain(&self) -> Option<&Chain> {
+        self.chains.last()
+    }
+
+    /// Whether there is a backup at this transaction.
+    pub fn has_backup(&self, zxid: Zxid) -> bool {
+        self.backups.contains(&zxid)
+    }
+
+    /// The highest zxid of all backups and pieces.
+    pub fn end(&self) -> Option<Zxid> {
+        let ends = self.chains.iter().map(Chain::end);
+        ends.chain(self.backups.last().copied()).max()
     }
 
     /// Returns the spans of which every moment can be brought back, the newest last.
@@ -177,6 +197,7 @@ impl History {
             return Some(Way {
                 backup: zxid,
                 pieces: Vec::new(),
+                witness: None,
             });
         }
         let chains = self.chains.iter().rev();
@@ -197,9 +218,11 @@ impl History {
                 Moment::After(zxid) => piece.last > backup && piece.after < zxid,
                 Moment::At(_) => piece.last > backup,
             };
+            let has_backup = |piece: &&Piece| piece.after < backup && backup <= piece.last;
             Some(Way {
                 backup,
                 pieces: pieces.iter().filter(is_needed).cloned().collect(),
+                witness: pieces.iter().find(has_backup).cloned(),
             })
         });
         ways.next()

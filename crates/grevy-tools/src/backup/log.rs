@@ -2,15 +2,16 @@
 
 use super::admin;
 use super::admin_server::AdminServer;
-use super::history::{Chain, FOLDER, Piece};
+use super::histories::Histories;
+use super::history::{Chain, FOLDER, History, Piece};
 use super::place::Place;
+use super::prune::{self, Backup};
 use super::receive::Received;
 use crate::exit::{Exit, Failure};
 use crate::files::filter;
 use grevy_proto::Zxid;
 use grevy_storage::RealDisk;
 use grevy_storage::log::{LogReader, Step, follows};
-use grevy_storage::names::Name;
 use jiff::Timestamp;
 use std::fs;
 use std::path::Path;
@@ -23,41 +24,70 @@ enum Why {
     Place(Failure),
 }
 
+/// The point at which a copy begins.
+#[derive(Clone, Copy)]
+struct Start<'a> {
+    /// The last transaction that the place has.
+    after: Zxid,
+    /// It was decided by then. A server that has decided it later has another history.
+    decided_by: Timestamp,
+    /// The earliest time that the first piece may have.
+    until: Timestamp,
+    /// The chain that ends there.
+    chain: Option<&'a Chain>,
+}
+
 /// Copies the log from the end of what the place has. If no server has that any more, begins anew behind
-/// the newest backup, and returns the reason.
-pub fn follow(place: &Place, servers: &[AdminServer]) -> Result<Option<Failure>, Failure> {
-    let names = place.list(FOLDER)?.into_iter();
-    let chains = Chain::all(names.filter_map(|item| Piece::parse(&item.name)).collect());
+/// the newest backup, and returns the reason. `taken`: the name of a backup that `servers` have just handed out.
+pub fn follow(
+    place: &Place,
+    servers: &[AdminServer],
+    taken: Option<&str>,
+) -> Result<Option<Failure>, Failure> {
+    let backups = prune::backups(place)?;
+    let histories = Histories::read(place, backups.iter().map(|backup| backup.zxid))?;
+    let history = histories.latest();
+    let chain = history.and_then(History::chain);
     let mut missing = None;
-    if let Some(chain) = chains.last() {
-        match copy(place, servers, chain.end(), Some(chain))? {
+    if let Some(chain) = chain {
+        let start = Start {
+            after: chain.end(),
+            decided_by: chain.until(),
+            until: chain.until(),
+            chain: Some(chain),
+        };
+        match copy(place, servers, start)? {
             None => return Ok(None),
             why => missing = why,
         }
     }
-    let backups = place.list("")?.into_iter();
-    let backups = backups.filter_map(|item| match Name::parse(&item.name) {
-        Name::Snapshot(zxid, _) => Some((item.written, zxid)),
-        _ => None,
-    });
-    let newest = backups.max().map(|(_, zxid)| zxid);
-    let is_behind = |zxid: &Zxid| chains.last().is_none_or(|chain| !chain.contains(*zxid));
-    match newest.filter(is_behind) {
-        Some(newest) => Ok(copy(place, servers, newest, None)?.or(missing)),
-        None => Ok(missing),
-    }
+    let is_own = |backup: &&Backup| history.is_some_and(|it| it.has_backup(backup.zxid));
+    let is_behind = |backup: &&Backup| chain.is_none_or(|chain| !chain.contains(backup.zxid));
+    let Some(newest) = backups.iter().filter(is_own).max().filter(is_behind) else {
+        return Ok(missing);
+    };
+    let start = Start {
+        after: newest.zxid,
+        // The clock of the place may be behind, which must not keep a log from ever beginning.
+        decided_by: match taken == Some(&newest.name) {
+            true => Timestamp::MAX,
+            false => newest.written,
+        },
+        until: histories.next_time(),
+        chain: None,
+    };
+    Ok(copy(place, servers, start)?.or(missing))
 }
 
-/// Copies the log behind `after` from the first server that has it. Returns why no server did.
+/// Copies the log from the first server that has it. Returns why no server did.
 fn copy(
     place: &Place,
     servers: &[AdminServer],
-    after: Zxid,
-    chain: Option<&Chain>,
+    start: Start<'_>,
 ) -> Result<Option<Failure>, Failure> {
     let mut first = None;
     for server in servers {
-        match copy_from(place, server, after, chain) {
+        match copy_from(place, server, start) {
             Ok(()) => return Ok(None),
             Err(Why::Place(failure)) => return Err(failure),
             Err(Why::Missing(failure)) => drop(first.get_or_insert(failure)),
@@ -66,16 +96,16 @@ fn copy(
     Ok(first)
 }
 
-fn copy_from(
-    place: &Place,
-    server: &AdminServer,
-    mut after: Zxid,
-    chain: Option<&Chain>,
-) -> Result<(), Why> {
+fn copy_from(place: &Place, server: &AdminServer, start: Start<'_>) -> Result<(), Why> {
+    let Start {
+        mut after,
+        mut decided_by,
+        mut until,
+        chain,
+    } = start;
     let folder = place.desk().join(FOLDER);
     let created = fs::create_dir_all(&folder);
     created.map_err(|error| Why::Place(Failure::file(&folder, "create", &error)))?;
-    let mut until = chain.map_or(Timestamp::MIN, Chain::until);
     let refused = |text: String| {
         let text = format!("{} {text}", server.address);
         Why::Missing(Failure::new(Exit::Refused, text))
@@ -97,8 +127,14 @@ fn copy_from(
                 "does not hand out its log; newer Grevy servers do".to_owned(),
             ));
         };
-        let complete = received.head.get("complete_until");
-        let complete = complete.and_then(|ms| Timestamp::from_millisecond(ms.parse().ok()?).ok());
+        let time = |name| Timestamp::from_millisecond(received.head.get(name)?.parse().ok()?).ok();
+        if time("after_time").is_some_and(|decided| decided > decided_by) {
+            return Err(refused(format!(
+                "has another history: its transaction {after} is younger than the one that was backed up. \
+                 The log begins anew with the next backup"
+            )));
+        }
+        let complete = time("complete_until");
         let file = received.written().map_err(Why::Place)?;
         let newest = check(&file, after, last).map_err(|why| refused(format!("sent {why}")))?;
         let Some(seen) = complete.or(newest) else {
@@ -112,7 +148,7 @@ fn copy_from(
             // Another server's clock may be behind.
             until: until.max(seen),
         };
-        if last > after || piece.until > until {
+        if last > after || piece.until > until || chain.is_none() {
             let kept = received.keep_as(&folder.join(piece.name()));
             let published = kept.and_then(|()| place.publish(&piece.path()));
             published.map_err(Why::Place)?;
@@ -125,7 +161,7 @@ fn copy_from(
         if complete.is_some() {
             return Ok(());
         }
-        (after, until) = (last, piece.until);
+        (after, decided_by, until) = (last, piece.until, piece.until);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Reads and shows the moments of `--at`.
 
-use super::history::{History, Moment, Span};
+use super::history::{Moment, Span};
 use crate::files::filter;
 use jiff::Timestamp;
 use jiff::civil::{DateTime, Time};
@@ -79,8 +79,7 @@ pub fn show_span(span: &Span) -> String {
 }
 
 /// Explains that nothing leads to a moment.
-pub fn not_covered(place: &str, history: &History) -> String {
-    let spans = history.spans();
+pub fn not_covered(place: &str, spans: &[Span]) -> String {
     let spans: Vec<String> = spans.iter().map(show_span).collect();
     match &spans[..] {
         [] => format!(

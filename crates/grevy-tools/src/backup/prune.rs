@@ -1,7 +1,7 @@
 //! Deletes old backups, as far as the newest one continues them. An ensemble that has lost its data goes on
 //! being backed up, and its old backups are then the last ones worth anything.
 
-use super::history::{FOLDER, History, Piece};
+use super::histories::Histories;
 use super::place::Place;
 use super::trail::{self, Doubt};
 use crate::exit::Failure;
@@ -20,6 +20,20 @@ pub struct Backup {
     pub name: String,
 }
 
+/// Lists the backups in a place.
+pub fn backups(place: &Place) -> Result<Vec<Backup>, Failure> {
+    let items = place.list("")?.into_iter();
+    let backups = items.filter_map(|item| match Name::parse(&item.name) {
+        Name::Snapshot(zxid, _) => Some(Backup {
+            written: item.written,
+            zxid,
+            name: item.name,
+        }),
+        _ => None,
+    });
+    Ok(backups.collect())
+}
+
 /// The outcome of deleting old backups.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Pruned {
@@ -32,15 +46,7 @@ pub struct Pruned {
 /// Deletes all but the `keep` newest backups, and the log that leads nowhere without them. `newest` has
 /// just been written. From the first backup that it does not continue, all older ones stay, too.
 pub fn delete_old(place: &Place, keep: usize, newest: &str) -> Result<Pruned, Failure> {
-    let items = place.list("")?.into_iter();
-    let backups = items.filter_map(|item| match Name::parse(&item.name) {
-        Name::Snapshot(zxid, _) => Some(Backup {
-            written: item.written,
-            zxid,
-            name: item.name,
-        }),
-        _ => None,
-    });
+    let backups = backups(place)?.into_iter();
     let (mut old, mut kept): (Vec<_>, Vec<_>) = backups.partition(|backup| backup.name != newest);
     let mut pruned = Pruned::default();
     // Another process may have deleted it.
@@ -83,11 +89,9 @@ pub fn delete_old(place: &Place, keep: usize, newest: &str) -> Result<Pruned, Fa
         }
     }
     kept.append(&mut old);
-    let pieces = place.list(FOLDER)?.into_iter();
-    let pieces = pieces.filter_map(|item| Piece::parse(&item.name)).collect();
-    let history = History::new(kept.into_iter().map(|backup| backup.zxid), pieces);
-    for piece in history.useless() {
-        place.delete(&piece.path())?;
+    let histories = Histories::read(place, kept.into_iter().map(|backup| backup.zxid))?;
+    for path in histories.useless() {
+        place.delete(&path)?;
     }
     Ok(pruned)
 }

@@ -5,7 +5,8 @@ use super::place::Place;
 use super::scratch::Scratch;
 use crate::exit::{Exit, Failure};
 use crate::files::replay::Replay;
-use grevy_proto::Zxid;
+use grevy_proto::txn::{DIGEST_VERSION, TxnEntry};
+use grevy_proto::{Decode, Zxid};
 use grevy_storage::log::{LogReader, Step, follows};
 use grevy_storage::snapshot::{self, Trailers};
 use grevy_storage::{Compression, RealDisk, Recover, SnapshotWriter};
@@ -68,7 +69,17 @@ pub fn rebuild(
             break;
         }
     }
-    if let Some(since) = walk.replay.differs_since() {
+    let mut differs_since = walk.replay.differs_since();
+    // Without a later transaction, no digest has shown yet that the backup is of this log's history.
+    if walk.count == 0
+        && let Some(piece) = &way.witness
+        && let Some(tree) = walk.replay.tree()
+        && let Ok(file) = place.local(&piece.path())
+    {
+        differs_since = contradicts(&file, way.backup, tree.digest()).then_some(way.backup);
+        place.release(&file);
+    }
+    if let Some(since) = differs_since {
         let text = format!(
             "{} and the log behind it do not fit together from {since} on: they may be of two ensembles. \
              Nothing has changed; restore a backup by its name, or another moment",
@@ -88,6 +99,21 @@ pub fn rebuild(
             .and_then(|ms| Timestamp::from_millisecond(ms).ok()),
         count: walk.count,
     })
+}
+
+/// Whether a piece shows that its history had no state with `digest` at `zxid`. A damaged one shows nothing.
+fn contradicts(piece: &Path, zxid: Zxid, digest: i64) -> bool {
+    let Ok(mut reader) = LogReader::open(&RealDisk, piece) else {
+        return false;
+    };
+    while let Ok(Step::Record(record)) = reader.read() {
+        if record.zxid == zxid {
+            let told = TxnEntry::from_bytes(record.entry).ok();
+            let told = told.and_then(|entry| entry.digest);
+            return told.is_some_and(|it| it.version == DIGEST_VERSION && it.digest != digest);
+        }
+    }
+    false
 }
 
 /// A replay on its way to a moment.

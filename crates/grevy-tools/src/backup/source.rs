@@ -1,6 +1,7 @@
 //! Finds the backup to restore: a file, a backup in a place, or the state of any moment.
 
-use super::history::{FOLDER, History, Moment, Piece};
+use super::histories::Histories;
+use super::history::Moment;
 use super::moment;
 use super::place::{Item, Place, SCHEME};
 use super::rebuild;
@@ -86,11 +87,19 @@ impl Source {
     }
 
     fn find_moment(&self, moment: Moment) -> Result<Found, Failure> {
-        let (place, backups, history) = self.open()?;
-        let way = history.way_to(moment);
+        let (place, backups, histories) = self.open()?;
+        let mut ways = histories.ways_to(moment);
+        if ways.len() > 1 {
+            return Err(Failure::usage(format!(
+                "{} has several histories with that zxid; name a time, or a backup by its file. \
+                 --list shows what there is",
+                self.backup
+            )));
+        }
+        let way = ways.pop();
         let way = way.and_then(|way| Some((backups.get(&way.backup)?, way)));
         let Some((backup, way)) = way else {
-            let text = moment::not_covered(&self.backup, &history);
+            let text = moment::not_covered(&self.backup, &histories.spans());
             return Err(Failure::usage(text));
         };
         let scratch = Scratch::new()?;
@@ -110,7 +119,7 @@ impl Source {
         })
     }
 
-    fn open(&self) -> Result<(Place, BTreeMap<Zxid, Item>, History), Failure> {
+    fn open(&self) -> Result<(Place, BTreeMap<Zxid, Item>, Histories), Failure> {
         if Path::new(&self.backup).is_file() {
             let text = format!("{} is a file; name the place that it is in", self.backup);
             return Err(Failure::usage(text));
@@ -122,18 +131,16 @@ impl Source {
             _ => None,
         });
         let backups: BTreeMap<Zxid, Item> = backups.collect();
-        let pieces = place.list(FOLDER)?.into_iter();
-        let pieces = pieces.filter_map(|item| Piece::parse(&item.name)).collect();
-        let history = History::new(backups.keys().copied(), pieces);
-        Ok((place, backups, history))
+        let histories = Histories::read(&place, backups.keys().copied())?;
+        Ok((place, backups, histories))
     }
 
     /// Shows the backups, the oldest first, and the moments that the log covers.
     pub fn show(&self, is_json: bool, out: &mut dyn Write) -> Result<Exit, Failure> {
-        let (place, backups, history) = self.open()?;
+        let (place, backups, histories) = self.open()?;
         let mut backups: Vec<Item> = backups.into_values().collect();
         backups.sort_by_key(|backup| backup.written);
-        let spans = history.spans();
+        let spans = histories.spans();
         if is_json {
             for Item {
                 name,

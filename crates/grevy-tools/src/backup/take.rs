@@ -2,10 +2,11 @@
 
 use super::admin::{self, Admin};
 use super::admin_server::AdminServer;
+use super::histories::Histories;
 use super::history::FOLDER;
 use super::log;
 use super::place::Place;
-use super::prune::{Pruned, delete_old};
+use super::prune::{self, Pruned, delete_old};
 use super::receive::Received;
 use super::steady::SteadyReader;
 use crate::events::{Event, Events};
@@ -112,10 +113,14 @@ fn back_up(arguments: &Arguments, out: &mut dyn Write) -> Result<(), Failure> {
     place.list("")?;
     let servers = arguments.admin.quietest()?;
     // The servers may delete old logs once they have a new snapshot.
-    let before = add_log(arguments, &place, &servers)?;
-    let taken = take(&place, &servers);
-    let missing = match taken {
-        Ok(_) => add_log(arguments, &place, &servers).unwrap_or_else(Some),
+    let before = add_log(arguments, &place, &servers, None)?;
+    let taken = take(&place, &servers, before.is_none() && !arguments.no_log);
+    let missing = match &taken {
+        Ok(taken) => {
+            let after = add_log(arguments, &place, &servers, Some(&taken.name));
+            let before = before.filter(|_| taken.is_apart);
+            after.unwrap_or_else(Some).or(before)
+        }
         Err(_) => before,
     };
     let is_whole = missing.is_none();
@@ -125,7 +130,7 @@ fn back_up(arguments: &Arguments, out: &mut dyn Write) -> Result<(), Failure> {
              {why}. To take backups without the log, add --no-log"
         );
     }
-    let (name, znodes) = taken.inspect_err(|_| {
+    let Taken { name, znodes, .. } = taken.inspect_err(|_| {
         // Somebody who wants the last minutes back needs no new backup.
         if is_whole && !arguments.no_log && place.list(FOLDER).is_ok_and(|pieces| !pieces.is_empty()) {
             eprintln!("grevy: the log was copied, so `grevy restore --at` can go back to any moment until now");
@@ -162,10 +167,11 @@ fn add_log(
     arguments: &Arguments,
     place: &Place,
     servers: &[AdminServer],
+    taken: Option<&str>,
 ) -> Result<Option<Failure>, Failure> {
     match arguments.no_log {
         true => Ok(None),
-        false => log::follow(place, servers),
+        false => log::follow(place, servers, taken),
     }
 }
 
@@ -173,20 +179,29 @@ fn add_log(
 fn follow(arguments: &Arguments) -> Result<(), Failure> {
     let place = Place::open(&arguments.place)?;
     let servers = arguments.admin.quietest()?;
-    match add_log(arguments, &place, &servers)? {
+    match add_log(arguments, &place, &servers, None)? {
         None => Ok(()),
         Some(why) => Err(why),
     }
 }
 
-/// Takes a backup from the first server that hands one out. Returns its name, and the number of znodes.
-fn take(place: &Place, servers: &[AdminServer]) -> Result<(String, usize), Failure> {
+/// A new backup.
+struct Taken {
+    name: String,
+    znodes: usize,
+    /// Whether it begins a history of its own.
+    is_apart: bool,
+}
+
+/// Takes a backup from the first server that hands one out. `is_continued`: the servers have just continued
+/// the log in the place.
+fn take(place: &Place, servers: &[AdminServer], is_continued: bool) -> Result<Taken, Failure> {
     let mut first = None;
     for server in servers {
-        match take_from(server, place) {
-            Ok((name, znodes)) => {
-                place.publish(&name)?;
-                return Ok((name, znodes));
+        match take_from(server, place, is_continued) {
+            Ok(taken) => {
+                place.publish(&taken.name)?;
+                return Ok(taken);
             }
             // Trouble with the place is no better with another server.
             Err(failure) if failure.exit == Exit::Usage => return Err(failure),
@@ -196,7 +211,7 @@ fn take(place: &Place, servers: &[AdminServer]) -> Result<(String, usize), Failu
     Err(first.unwrap_or_else(|| Failure::usage("there is no server in --admin")))
 }
 
-fn take_from(server: &AdminServer, place: &Place) -> Result<(String, usize), Failure> {
+fn take_from(server: &AdminServer, place: &Place, is_continued: bool) -> Result<Taken, Failure> {
     let mut received = Received::new(server, "snapshot", place, place.desk())?;
     if received.head.status != 200 {
         return Err(refusal(server, received.head.status, &received.facts()));
@@ -208,11 +223,26 @@ fn take_from(server: &AdminServer, place: &Place) -> Result<(String, usize), Fai
     };
     let content = check(&received.written()?, zxid)?;
     let name = names::snapshot(zxid, content.compression);
-    if place.list("")?.iter().any(|item| item.name == name) {
-        protect(place, &name, zxid, &content)?;
-    }
+    let backups = prune::backups(place)?;
+    let is_apart = match backups.iter().find(|backup| backup.zxid == zxid) {
+        // The same state stays in its history.
+        Some(same) => protect(place, &same.name, zxid, &content).map(|()| false)?,
+        None => {
+            let histories = Histories::read(place, backups.iter().map(|backup| backup.zxid))?;
+            // A backup at a higher zxid needs no history of its own: no earlier piece leads there.
+            let is_apart = !is_continued && histories.has_reached(zxid);
+            if let Some(label) = histories.label(zxid, is_apart) {
+                label.write(place)?;
+            }
+            is_apart
+        }
+    };
     received.keep_as(&place.desk().join(&name))?;
-    Ok((name, content.znodes))
+    Ok(Taken {
+        name,
+        znodes: content.znodes,
+        is_apart,
+    })
 }
 
 /// Refuses to replace the backup `name` if it is whole, and has other znodes than the `new` one. Two histories may

@@ -9,10 +9,15 @@ use std::net::TcpListener;
 
 /// Starts a server with an admin port, and returns it with the option for that port.
 fn start(name: &str) -> (TestServer, String) {
+    start_with(name, "")
+}
+
+/// Like [`start`], with more lines in the configuration.
+fn start_with(name: &str, lines: &str) -> (TestServer, String) {
     let [port, _] = free_ports();
     let lines = format!(
         "admin.enableServer=true\nadmin.serverAddress=127.0.0.1\nadmin.serverPort={port}\n\
-         admin.rateLimiterIntervalInMS=0\n"
+         admin.rateLimiterIntervalInMS=0\n{lines}"
     );
     let server = TestServer::start(directory(name), &lines);
     (server, format!("--admin-port={port}"))
@@ -179,6 +184,136 @@ fn a_backup_does_not_replace_one_of_other_data() {
         assert_eq!(back_up(&first, &folder, &port), file);
         assert_eq!(fs::read(&file).expect("the backup").len(), before.len());
     }
+}
+
+/// A server that begins empty, and is backed up into a folder that others have used before.
+struct Life {
+    server: TestServer,
+    folder: String,
+    /// The whole address. With it, a backup needs no session, which would change the zxid.
+    admin: String,
+    /// The beginning of the names of its znodes.
+    prefix: &'static str,
+    znodes: usize,
+}
+
+impl Life {
+    fn begin(folder: &str, prefix: &'static str, lines: &str) -> Self {
+        let name = folder.rsplit("tools-").next().expect("a name");
+        let (server, port) = start_with(&format!("{name}-server"), lines);
+        Self {
+            server,
+            folder: folder.to_owned(),
+            admin: port.replace("-port=", "=127.0.0.1:"),
+            prefix,
+            znodes: 0,
+        }
+    }
+
+    /// Creates znodes, with three zxids for each, and takes a backup. Returns its file and the warnings.
+    fn back_up(&mut self, znodes: usize, options: &[&str]) -> (String, String) {
+        for _ in 0..znodes {
+            self.znodes += 1;
+            let path = format!("{}{}", self.prefix, self.znodes);
+            self.server.ok(&["create", &path]);
+        }
+        let words = [&["backup", &self.folder, &self.admin], options].concat();
+        let (code, told, warnings) = self.server.run(&words);
+        assert_eq!(code, 0, "{warnings}");
+        let file = told.split(": ").next().expect("a file");
+        (file.to_owned(), warnings)
+    }
+
+    /// Creates znodes that only the copied log has. Returns the time until which it is complete.
+    fn log(&mut self, znodes: usize) -> String {
+        fs::remove_file(self.back_up(znodes, &[]).0).expect("the backup is there");
+        let words = ["restore", &self.folder, "--list", "--output=json"];
+        let told = self.server.ok(&words);
+        let last = told.lines().last().expect("a line");
+        let span: Value = serde_json::from_str(last).expect("JSON");
+        span["end"].as_str().expect("a span").to_owned()
+    }
+}
+
+/// Counts the old and the new znodes in the state of a moment, or returns the message.
+fn znodes_at(folder: &str, moment: &str) -> Result<[usize; 2], String> {
+    let file = format!("{folder}/saved");
+    let _ = fs::remove_file(&file);
+    let (code, _, told) = finish(grevy(&["restore", folder, "--at", moment, "--save", &file]));
+    if code != 0 {
+        return Err(told);
+    }
+    let saved = fs::read(&file).expect("it was saved");
+    let saved = String::from_utf8_lossy(&saved);
+    Ok(["/old-", "/new-"].map(|prefix| saved.matches(prefix).count()))
+}
+
+#[test]
+fn histories_with_the_same_zxids_both_come_back_unmixed() {
+    let (mut found, mut expected) = (Vec::new(), Vec::new());
+    for lines in ["", "digest.enabled=false\n"] {
+        // The first new backup is before the old log, within it, at its end, or behind it.
+        for first in [1, 3, 4, 5] {
+            let folder = directory("backups-twice").display().to_string();
+            let mut old = Life::begin(&folder, "/old-", lines);
+            old.back_up(2, &[]);
+            let old_end = old.log(2);
+            drop(old);
+            let mut new = Life::begin(&folder, "/new-", lines);
+            let is_told = new.back_up(first, &[]).1.contains("log is missing");
+            let new_end = new.log(6 - first);
+            let states = [old_end, new_end].map(|end| znodes_at(&folder, &end));
+            found.push((lines, first, is_told, states));
+            expected.push((lines, first, true, [Ok([4, 0]), Ok([0, 6])]));
+        }
+    }
+    assert_eq!(found, expected);
+}
+
+#[test]
+fn the_log_of_a_new_history_does_not_continue_a_backup_without_log() {
+    let folder = directory("backups-late-log").display().to_string();
+    let lines = "digest.enabled=false\n";
+    Life::begin(&folder, "/old-", lines).back_up(1, &["--no-log"]);
+    let mut new = Life::begin(&folder, "/new-", lines);
+    new.back_up(3, &[]);
+    let found = znodes_at(&folder, "0x5");
+    assert!(found.is_err_and(|told| told.contains("does not cover")));
+}
+
+#[test]
+fn a_zxid_of_two_histories_is_refused() {
+    let folder = directory("backups-which").display().to_string();
+    let mut old = Life::begin(&folder, "/old-", "");
+    old.back_up(1, &[]);
+    old.log(3);
+    drop(old);
+    let mut new = Life::begin(&folder, "/new-", "");
+    new.back_up(2, &[]);
+    new.log(3);
+    assert_eq!(znodes_at(&folder, "0x5"), Ok([2, 0]));
+    assert_eq!(znodes_at(&folder, "0xe"), Ok([0, 5]));
+    let told = znodes_at(&folder, "0x8").expect_err("both have it");
+    assert!(told.contains("name a time"), "{told}");
+}
+
+#[test]
+fn a_history_goes_with_its_last_backup() {
+    let folder = directory("backups-gone").display().to_string();
+    let mut old = Life::begin(&folder, "/old-", "");
+    let (file, _) = old.back_up(1, &[]);
+    old.log(3);
+    drop(old);
+    let mut new = Life::begin(&folder, "/new-", "");
+    new.back_up(2, &[]);
+    fs::remove_file(file).expect("the backup is there");
+    new.back_up(1, &["--keep=1"]);
+    let count = |name: &str| fs::read_dir(format!("{folder}/{name}")).map(Iterator::count);
+    assert_eq!(
+        [count("log").ok(), count("histories").ok()],
+        [Some(2), Some(1)]
+    );
+    assert_eq!(znodes_at(&folder, &new.log(1)), Ok([0, 4]));
 }
 
 #[test]

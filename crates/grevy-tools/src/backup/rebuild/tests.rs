@@ -248,6 +248,31 @@ fn log_of_another_ensemble_is_refused() {
 }
 
 #[test]
+fn backup_of_another_ensemble_is_refused_at_a_time_without_later_transactions() {
+    let [mut ours, mut theirs] = [World::new(), World::new()];
+    let events = [
+        Event::Create(1),
+        Event::Backup,
+        Event::Set(1),
+        Event::Backup,
+    ];
+    theirs.second = 7;
+    events.iter().for_each(|event| theirs.happen(event));
+    ours.happen(&events[0]);
+    ours.happen(&events[1]);
+    ours.happen(&Event::Copy(true));
+    events[2..].iter().for_each(|event| ours.happen(event));
+    ours.happen(&Event::Copy(true));
+    let moment = Moment::At(at(ours.second));
+    assert!(matches!(ours.rebuild(moment), Some(Ok(_))));
+    let path = |world: &World| world.directory.path().join("snapshot.2");
+    fs::copy(path(&theirs), path(&ours)).expect("both are there");
+    let why = ours.rebuild(moment).expect("a way");
+    let why = why.expect_err("it does not fit");
+    assert!(why.message.contains("do not fit together"), "{why}");
+}
+
+#[test]
 fn damaged_log_is_refused() {
     let mut world = World::new();
     let events = [
