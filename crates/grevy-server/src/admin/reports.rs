@@ -90,7 +90,7 @@ impl Reports {
         write: impl FnOnce() -> (Bytes, R) + Send + 'static,
     ) -> Result<(axum::body::Body, R), &'static str> {
         let Some(turn) = self.take_turn().await else {
-            return Err("other clients have not read their long reports yet; try again later");
+            return Err("other clients have not read their answers yet; try again later");
         };
         // The turn lasts until the report is made, even if the client hangs up.
         let Some((mut turn, (rest, result))) = self.run(move || (turn, write())).await else {
