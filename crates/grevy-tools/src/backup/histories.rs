@@ -2,7 +2,7 @@
 //!
 //! The first history needs no files for that. Each backup of a later one has a label: the name
 //! `histories/100000c35-20261223T033000.001Z` says that the backup at 0x100000c35 is of the history that
-//! has the pieces of the log from that time on.
+//! has the pieces of the log from that time on. Older versions write no labels, also in later histories.
 
 use super::history::{self, History, Moment, Piece, Span, TIME, Way};
 use super::place::Place;
@@ -58,6 +58,8 @@ pub struct Histories {
     /// The histories by the time from which on they have the pieces. The first one has [`Timestamp::MIN`].
     all: BTreeMap<Timestamp, History>,
     labels: BTreeSet<Label>,
+    /// The backups without a label.
+    unlabelled: Vec<Zxid>,
     /// The latest time in the name of a piece or a label.
     last_time: Timestamp,
 }
@@ -73,9 +75,12 @@ impl Histories {
         all.extend(labels.iter().map(|it| (it.since, Default::default())));
         // The latest label counts: an earlier one may have lost its backup.
         let since: BTreeMap<_, _> = labels.iter().map(|it| (it.backup, it.since)).collect();
+        let mut unlabelled = Vec::new();
         for backup in backups {
-            let since = since.get(&backup).copied().unwrap_or(Timestamp::MIN);
-            all.entry(since).or_default().0.push(backup);
+            match since.get(&backup) {
+                Some(&since) => all.entry(since).or_default().0.push(backup),
+                None => unlabelled.push(backup),
+            }
         }
         let mut last_time = labels.last().map_or(Timestamp::UNIX_EPOCH, |it| it.since);
         for piece in pieces {
@@ -86,9 +91,22 @@ impl Histories {
         }
         let all = all.into_iter();
         let all = all.map(|(since, (backups, pieces))| (since, History::new(backups, pieces)));
+        let mut all: BTreeMap<_, _> = all.collect();
+        for &backup in &unlabelled {
+            // The first history counts if its log has the backup, or if no log has it.
+            let mut having = all.iter().filter(|(_, it)| it.has_log_at(backup));
+            let since = match having.next() {
+                Some(earliest) if *earliest.0 > Timestamp::MIN => {
+                    *having.next_back().unwrap_or(earliest).0
+                }
+                _ => Timestamp::MIN,
+            };
+            all.entry(since).and_modify(|it| it.add([backup]));
+        }
         Ok(Self {
-            all: all.collect(),
+            all,
             labels,
+            unlabelled,
             last_time,
         })
     }
@@ -104,9 +122,15 @@ impl Histories {
         next.unwrap_or(self.last_time)
     }
 
-    /// Whether the latest history has got as far as this zxid.
-    pub fn has_reached(&self, zxid: Zxid) -> bool {
-        self.latest().and_then(History::end) >= Some(zxid)
+    /// Returns a time by which this zxid was decided, if the newest chain has got that far.
+    pub fn copied_by(&self, zxid: Zxid) -> Option<Timestamp> {
+        let chain = self.latest()?.chain()?;
+        (chain.end() >= zxid).then(|| chain.until())
+    }
+
+    /// Whether the latest history has only labels, so that its log cannot begin.
+    pub fn lacks_beginning(&self) -> bool {
+        !self.labels.is_empty() && self.latest().is_some_and(History::is_empty)
     }
 
     /// Returns the label that a new backup needs. `is_apart`: it begins a history of its own.
@@ -131,14 +155,27 @@ impl Histories {
 
     /// Returns the paths of the files that no backup needs, in the order in which they can be deleted.
     pub fn useless(&self) -> Vec<String> {
-        let pieces = self.all.values().flat_map(History::useless);
+        // A backup without a label may be of any history.
+        let mut all = self.all.clone();
+        for history in all.values_mut() {
+            history.add(self.unlabelled.iter().copied());
+        }
         let has_backup = |label: &Label| {
             let history = self.all.get(&label.since);
             history.is_some_and(|history| history.has_backup(label.backup))
         };
+        // Pieces that stay need a label, or they would join the history before them.
+        let is_needed = |label: &Label| {
+            let mut others = self.labels.iter().filter(|it| it.since == label.since);
+            let has_log = all
+                .get(&label.since)
+                .is_some_and(|it| !it.spans().is_empty());
+            has_backup(label) || (has_log && !others.any(has_backup))
+        };
         // The backups of the latest labels may still be on their way.
         let settled = self.labels.iter().rev().skip_while(|it| !has_backup(it));
-        let labels = settled.filter(|it| !has_backup(it)).map(Label::path);
+        let labels = settled.filter(|it| !is_needed(it)).map(Label::path);
+        let pieces = all.values().flat_map(History::useless);
         pieces.map(|piece| piece.path()).chain(labels).collect()
     }
 }

@@ -170,10 +170,19 @@ impl History {
         self.backups.contains(&zxid)
     }
 
-    /// The highest zxid of all backups and pieces.
-    pub fn end(&self) -> Option<Zxid> {
-        let ends = self.chains.iter().map(Chain::end);
-        ends.chain(self.backups.last().copied()).max()
+    /// Whether there are neither backups nor pieces.
+    pub fn is_empty(&self) -> bool {
+        self.backups.is_empty() && self.chains.is_empty()
+    }
+
+    /// Whether the log goes on from this transaction.
+    pub fn has_log_at(&self, zxid: Zxid) -> bool {
+        self.chains.iter().any(|chain| chain.contains(zxid))
+    }
+
+    /// Adds backups.
+    pub fn add(&mut self, backups: impl IntoIterator<Item = Zxid>) {
+        self.backups.extend(backups);
     }
 
     /// Returns the spans of which every moment can be brought back, the newest last.

@@ -4,9 +4,11 @@ use super::admin;
 use super::admin_server::AdminServer;
 use super::histories::Histories;
 use super::history::{Chain, FOLDER, History, Piece};
+use super::http::{Head, Output};
 use super::place::Place;
 use super::prune::{self, Backup};
 use super::receive::Received;
+use super::trail;
 use crate::exit::{Exit, Failure};
 use crate::files::filter;
 use grevy_proto::Zxid;
@@ -14,12 +16,23 @@ use grevy_storage::RealDisk;
 use grevy_storage::log::{LogReader, Step, follows};
 use jiff::Timestamp;
 use std::fs;
+use std::io;
 use std::path::Path;
+
+/// The reason why a part of the log is missing.
+pub struct Gap {
+    /// The message.
+    pub why: Failure,
+    /// Whether it is certain that no later copy closes the gap.
+    pub is_final: bool,
+}
 
 /// The reason why the log was not copied from a server.
 enum Why {
     /// The server does not have it.
     Missing(Failure),
+    /// The server has another history.
+    Apart(Failure),
     /// The place fails, so that another server is no better.
     Place(Failure),
 }
@@ -31,6 +44,8 @@ struct Start<'a> {
     after: Zxid,
     /// It was decided by then. A server that has decided it later has another history.
     decided_by: Timestamp,
+    /// The backup whose file has given that time. The place's clock may be behind, so its content has to agree.
+    dated_by: Option<&'a Backup>,
     /// The earliest time that the first piece may have.
     until: Timestamp,
     /// The chain that ends there.
@@ -43,7 +58,7 @@ pub fn follow(
     place: &Place,
     servers: &[AdminServer],
     taken: Option<&str>,
-) -> Result<Option<Failure>, Failure> {
+) -> Result<Option<Gap>, Failure> {
     let backups = prune::backups(place)?;
     let histories = Histories::read(place, backups.iter().map(|backup| backup.zxid))?;
     let history = histories.latest();
@@ -53,6 +68,7 @@ pub fn follow(
         let start = Start {
             after: chain.end(),
             decided_by: chain.until(),
+            dated_by: None,
             until: chain.until(),
             chain: Some(chain),
         };
@@ -61,6 +77,13 @@ pub fn follow(
             why => missing = why,
         }
     }
+    if histories.lacks_beginning() {
+        let text = "the backup that begins the latest history is not there. The log begins anew with the next backup";
+        return Ok(Some(Gap {
+            why: Failure::new(Exit::Refused, text),
+            is_final: true,
+        }));
+    }
     let is_own = |backup: &&Backup| history.is_some_and(|it| it.has_backup(backup.zxid));
     let is_behind = |backup: &&Backup| chain.is_none_or(|chain| !chain.contains(backup.zxid));
     let Some(newest) = backups.iter().filter(is_own).max().filter(is_behind) else {
@@ -68,38 +91,55 @@ pub fn follow(
     };
     let start = Start {
         after: newest.zxid,
-        // The clock of the place may be behind, which must not keep a log from ever beginning.
         decided_by: match taken == Some(&newest.name) {
             true => Timestamp::MAX,
             false => newest.written,
         },
+        dated_by: Some(newest),
         until: histories.next_time(),
         chain: None,
     };
     Ok(copy(place, servers, start)?.or(missing))
 }
 
+/// Whether a server has decided `zxid` later than `time`. A server that does not tell it shows nothing.
+pub fn is_decided_after(server: &AdminServer, zxid: Zxid, time: Timestamp) -> bool {
+    let command = format!("transactions?after={zxid}");
+    let head = server.get(&command, &mut Output::new(io::sink()));
+    head.is_ok_and(|head| time_in(&head, "after_time").is_some_and(|decided| decided > time))
+}
+
+/// Whether a server has decided the last write in a backup later than the backup says.
+fn contradicts(place: &Place, server: &AdminServer, backup: &Backup) -> bool {
+    let last = trail::last_write(place, &backup.name);
+    last.is_some_and(|(zxid, time)| is_decided_after(server, zxid, time))
+}
+
+/// Parses a header with a time in ms since 1970.
+fn time_in(head: &Head, name: &str) -> Option<Timestamp> {
+    Timestamp::from_millisecond(head.get(name)?.parse().ok()?).ok()
+}
+
 /// Copies the log from the first server that has it. Returns why no server did.
-fn copy(
-    place: &Place,
-    servers: &[AdminServer],
-    start: Start<'_>,
-) -> Result<Option<Failure>, Failure> {
-    let mut first = None;
+fn copy(place: &Place, servers: &[AdminServer], start: Start<'_>) -> Result<Option<Gap>, Failure> {
+    let (mut first, mut apart) = (None, None);
     for server in servers {
         match copy_from(place, server, start) {
             Ok(()) => return Ok(None),
             Err(Why::Place(failure)) => return Err(failure),
             Err(Why::Missing(failure)) => drop(first.get_or_insert(failure)),
+            Err(Why::Apart(failure)) => drop(apart.get_or_insert(failure)),
         }
     }
-    Ok(first)
+    let is_final = apart.is_some();
+    Ok(apart.or(first).map(|why| Gap { why, is_final }))
 }
 
 fn copy_from(place: &Place, server: &AdminServer, start: Start<'_>) -> Result<(), Why> {
     let Start {
         mut after,
         mut decided_by,
+        mut dated_by,
         mut until,
         chain,
     } = start;
@@ -127,12 +167,16 @@ fn copy_from(place: &Place, server: &AdminServer, start: Start<'_>) -> Result<()
                 "does not hand out its log; newer Grevy servers do".to_owned(),
             ));
         };
-        let time = |name| Timestamp::from_millisecond(received.head.get(name)?.parse().ok()?).ok();
-        if time("after_time").is_some_and(|decided| decided > decided_by) {
-            return Err(refused(format!(
-                "has another history: its transaction {after} is younger than the one that was backed up. \
-                 The log begins anew with the next backup"
-            )));
+        let time = |name| time_in(&received.head, name);
+        if time("after_time").is_some_and(|decided| decided > decided_by)
+            && dated_by.is_none_or(|backup| contradicts(place, server, backup))
+        {
+            let text = format!(
+                "{} has another history: its transaction {after} is younger than the one that was backed up. \
+                 The log begins anew with the next backup",
+                server.address
+            );
+            return Err(Why::Apart(Failure::new(Exit::Refused, text)));
         }
         let complete = time("complete_until");
         let file = received.written().map_err(Why::Place)?;
@@ -162,6 +206,7 @@ fn copy_from(place: &Place, server: &AdminServer, start: Start<'_>) -> Result<()
             return Ok(());
         }
         (after, decided_by, until) = (last, piece.until, piece.until);
+        dated_by = None;
     }
 }
 

@@ -4,7 +4,7 @@ use super::admin::{self, Admin};
 use super::admin_server::AdminServer;
 use super::histories::Histories;
 use super::history::FOLDER;
-use super::log;
+use super::log::{self, Gap};
 use super::place::Place;
 use super::prune::{self, Pruned, delete_old};
 use super::receive::Received;
@@ -118,10 +118,13 @@ fn back_up(arguments: &Arguments, out: &mut dyn Write) -> Result<(), Failure> {
     let missing = match &taken {
         Ok(taken) => {
             let after = add_log(arguments, &place, &servers, Some(&taken.name));
-            let before = before.filter(|_| taken.is_apart);
-            after.unwrap_or_else(Some).or(before)
+            let before = before.filter(|gap| gap.is_final || taken.is_apart);
+            match after {
+                Ok(after) => after.or(before).map(|gap| gap.why),
+                Err(failure) => Some(failure),
+            }
         }
-        Err(_) => before,
+        Err(_) => before.map(|gap| gap.why),
     };
     let is_whole = missing.is_none();
     if let Some(why) = &missing {
@@ -168,7 +171,7 @@ fn add_log(
     place: &Place,
     servers: &[AdminServer],
     taken: Option<&str>,
-) -> Result<Option<Failure>, Failure> {
+) -> Result<Option<Gap>, Failure> {
     match arguments.no_log {
         true => Ok(None),
         false => log::follow(place, servers, taken),
@@ -181,7 +184,7 @@ fn follow(arguments: &Arguments) -> Result<(), Failure> {
     let servers = arguments.admin.quietest()?;
     match add_log(arguments, &place, &servers, None)? {
         None => Ok(()),
-        Some(why) => Err(why),
+        Some(gap) => Err(gap.why),
     }
 }
 
@@ -230,7 +233,9 @@ fn take_from(server: &AdminServer, place: &Place, is_continued: bool) -> Result<
         None => {
             let histories = Histories::read(place, backups.iter().map(|backup| backup.zxid))?;
             // A backup at a higher zxid needs no history of its own: no earlier piece leads there.
-            let is_apart = !is_continued && histories.has_reached(zxid);
+            let copied = histories.copied_by(zxid).filter(|_| !is_continued);
+            // A log that was not continued proves nothing: the server may be busy, or behind.
+            let is_apart = copied.is_some_and(|time| log::is_decided_after(server, zxid, time));
             if let Some(label) = histories.label(zxid, is_apart) {
                 label.write(place)?;
             }

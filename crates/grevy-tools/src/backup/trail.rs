@@ -90,6 +90,16 @@ pub fn doubt(
     }))
 }
 
+/// Returns the zxid and the time of the last write to a persistent znode in a backup, if it can be read.
+pub fn last_write(place: &Place, name: &str) -> Option<(Zxid, Timestamp)> {
+    let mut last = None;
+    let read = each_znode(place, name, &mut |_, stat| {
+        last = last.max(Some((stat.mzxid, stat.mtime)));
+    });
+    let (zxid, ms) = read.ok().and(last)?;
+    Some((zxid, Timestamp::from_millisecond(ms).ok()?))
+}
+
 /// The numbers of a znode that never fall.
 struct Age {
     zxids: [Zxid; 2],

@@ -317,6 +317,88 @@ fn a_history_goes_with_its_last_backup() {
 }
 
 #[test]
+fn a_backup_within_the_copied_log_stays_in_its_history() {
+    let folder = directory("backups-idle").display().to_string();
+    let mut life = Life::begin(&folder, "/old-", "");
+    life.back_up(1, &[]);
+    life.log(2);
+    life.back_up(0, &["--no-log"]);
+    life.log(2);
+    assert_eq!(znodes_at(&folder, "0x9"), Ok([3, 0]));
+    let told = life.server.ok(&["restore", &folder, "--list"]);
+    assert_eq!(told.matches("every moment").count(), 1, "{told}");
+}
+
+#[test]
+fn a_backup_without_label_keeps_the_log_of_a_later_history() {
+    // The first history has the zxid of that backup, too, or it has not.
+    for (old_znodes, old_stays) in [(3, false), (4, true)] {
+        let folder = directory("backups-unlabelled").display().to_string();
+        let mut old = Life::begin(&folder, "/old-", "");
+        let (old_file, _) = old.back_up(1, &[]);
+        old.log(old_znodes);
+        drop(old);
+        let mut new = Life::begin(&folder, "/new-", "");
+        let (first, _) = new.back_up(2, &[]);
+        new.back_up(3, &[]);
+        // An older version writes no label.
+        let labels = fs::read_dir(format!("{folder}/histories")).expect("a directory");
+        let mut labels = labels.map(|label| label.expect("a file"));
+        let label = labels.find(|it| it.file_name().to_string_lossy().starts_with("f-"));
+        let label = label.expect("a label").path().display().to_string();
+        for file in [old_file, first, label] {
+            fs::remove_file(file).expect("the file is there");
+        }
+        new.back_up(2, &["--keep=2"]);
+        let pieces = fs::read_dir(format!("{folder}/log")).expect("a directory");
+        let mut pieces = pieces.map(|piece| piece.expect("a file").file_name());
+        assert!(pieces.any(|name| name.to_string_lossy().starts_with("f-15-")));
+        if !old_stays {
+            assert_eq!(znodes_at(&folder, "0x12"), Ok([0, 6]));
+        }
+    }
+}
+
+#[test]
+fn the_log_continues_a_backup_although_the_clock_of_the_place_is_behind() {
+    let folder = directory("backups-clock").display().to_string();
+    let mut life = Life::begin(&folder, "/old-", "");
+    let (file, _) = life.back_up(1, &["--no-log"]);
+    let file = fs::File::options().write(true).open(file);
+    let earlier = std::time::SystemTime::now() - std::time::Duration::from_secs(3600);
+    let set = file.and_then(|file| file.set_modified(earlier));
+    set.expect("the time can be set");
+    assert_eq!(life.back_up(2, &[]).1, "");
+    assert_eq!(znodes_at(&folder, "0x6"), Ok([2, 0]));
+}
+
+#[test]
+fn a_backup_that_the_log_does_not_continue_is_told() {
+    let folder = directory("backups-told").display().to_string();
+    Life::begin(&folder, "/old-", "").back_up(1, &["--no-log"]);
+    let (_, told) = Life::begin(&folder, "/new-", "").back_up(3, &[]);
+    assert!(told.contains("has another history"), "{told}");
+}
+
+#[test]
+fn a_label_without_its_backup_does_not_pass_for_a_copied_log() {
+    let folder = directory("backups-orphan").display().to_string();
+    let mut life = Life::begin(&folder, "/old-", "admin.rateLimiterIntervalInMS=300000\n");
+    life.back_up(1, &[]);
+    fs::create_dir(format!("{folder}/histories")).expect("a directory for the test");
+    let since = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%.3fZ");
+    fs::write(format!("{folder}/histories/1-{since}"), "").expect("a file for the test");
+    let (_, _, told) = life.server.run(&["backup", &folder, &life.admin]);
+    assert!(told.contains("too recent"), "{told}");
+    assert!(!told.contains("the log was copied"), "{told}");
+    assert!(told.contains("log is missing"), "{told}");
+    drop(life);
+    let mut new = Life::begin(&folder, "/new-", "");
+    assert!(new.back_up(2, &[]).1.contains("log is missing"));
+    assert_eq!(znodes_at(&folder, &new.log(1)), Ok([0, 3]));
+}
+
+#[test]
 fn every_moment_since_the_first_backup_can_be_restored() {
     let (server, port) = start("backup-moments");
     let folder = directory("backups-moments").display().to_string();
