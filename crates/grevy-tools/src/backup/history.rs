@@ -78,7 +78,7 @@ impl Chain {
     }
 
     /// The transaction from which on nothing is missing.
-    fn begin(&self) -> Zxid {
+    pub fn begin(&self) -> Zxid {
         self.0.first().map_or(Zxid::ZERO, |piece| piece.after)
     }
 

@@ -65,10 +65,12 @@ pub fn follow(
     let chain = history.and_then(History::chain);
     let mut missing = None;
     if let Some(chain) = chain {
+        // A chain without transactions may have a time before its backup's last one.
+        let is_empty = chain.begin() == chain.end();
         let start = Start {
             after: chain.end(),
             decided_by: chain.until(),
-            dated_by: None,
+            dated_by: backups.iter().find(|it| is_empty && it.zxid == chain.end()),
             until: chain.until(),
             chain: Some(chain),
         };

@@ -70,10 +70,12 @@ pub fn rebuild(
         }
     }
     let mut differs_since = walk.replay.differs_since();
-    // Without a later transaction, no digest has shown yet that the backup is of this log's history.
+    // Without a later transaction, no digest has shown yet that the backup is of this log's history. A Java leader's
+    // digests of other paths than ASCII depend on its locale.
     if walk.count == 0
         && let Some(piece) = &way.witness
         && let Some(tree) = walk.replay.tree()
+        && !tree.has_strange_paths()
         && let Ok(file) = place.local(&piece.path())
     {
         differs_since = contradicts(&file, way.backup, tree.digest()).then_some(way.backup);
