@@ -228,7 +228,7 @@ fn take_from(server: &AdminServer, place: &Place, is_continued: bool) -> Result<
     let name = names::snapshot(zxid, content.compression);
     let backups = prune::backups(place)?;
     let is_apart = match backups.iter().find(|backup| backup.zxid == zxid) {
-        // The same state stays in its history.
+        // A backup of a known state stays in its history.
         Some(same) => protect(place, &same.name, zxid, &content).map(|()| false)?,
         None => {
             let histories = Histories::read(place, backups.iter().map(|backup| backup.zxid))?;
