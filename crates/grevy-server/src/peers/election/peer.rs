@@ -27,6 +27,8 @@ use tracing::{info, warn};
 const UNANSWERED: u32 = 5;
 /// A server that refuses this one ends the connection within this time.
 const AT_ONCE: Duration = Duration::from_secs(1);
+/// Time for an attempt to succeed after the other server has shown that it runs.
+const GRACE: Duration = Duration::from_millis(500);
 const REFUSED: &str = "that server ended it at once. If it refuses the certificate or password of \
                        this server, its log says so";
 /// One in this many consecutive failures makes a log line.
@@ -141,8 +143,7 @@ impl Peer {
         let mut pauses = Pauses::default();
         let mut rivals = Rivals::default();
         loop {
-            self.knocked.clear();
-            match self.dial(context).await {
+            match self.dial_anew_if_called(context).await {
                 Ok(connection) => {
                     if self
                         .serve(context, connection, &mut rivals, pauses.taken() > 0)
@@ -158,6 +159,24 @@ impl Peer {
             }
             self.pause(pauses.next()).await;
         }
+    }
+
+    /// Dials, and begins anew once if the server calls meanwhile. It may have come back at another address, while the
+    /// old one answers nothing until the time limit.
+    async fn dial_anew_if_called(&self, context: &Context) -> io::Result<Connection> {
+        self.knocked.clear();
+        let called = async {
+            self.knocked.taken().await;
+            // The request stays open if the first attempt ends in time.
+            self.knocked.set();
+            tokio::time::sleep(GRACE).await;
+        };
+        tokio::select! {
+            biased;
+            dialled = self.dial(context) => return dialled,
+            () = called => self.knocked.clear(),
+        }
+        self.dial(context).await
     }
 
     /// Runs on the server with the smaller number.

@@ -238,6 +238,24 @@ async fn a_smaller_server_is_called_back() {
 }
 
 #[tokio::test]
+async fn a_server_that_calls_from_a_new_address_does_not_wait_for_the_attempt_at_its_old_one() {
+    // A port whose queue is full answers nothing, like a machine that is gone.
+    let gone = tokio::net::TcpSocket::new_v4().unwrap();
+    gone.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let gone = gone.listen(0).unwrap();
+    let old = gone.local_addr().unwrap();
+    let _queued = TcpStream::connect(old).await.unwrap();
+    let subject = Subject::new(2, &[(1, old)]);
+    let (listener, new) = bind().await;
+    tokio::task::yield_now().await;
+    let moved = roster(&[(1, new), (2, subject.address)]);
+    subject.election.configure(&moved);
+    is_closed(subject.call(1, &new.to_string()).await).await;
+    let called = tokio::time::timeout(LONG / 2, accept(&listener)).await;
+    assert_eq!(called.unwrap().0.server, ServerId(2));
+}
+
+#[tokio::test]
 async fn members_are_dialled_and_dialled_again() {
     let (listener, address) = bind().await;
     let mut subject = Subject::new(2, &[(1, address)]);
