@@ -200,6 +200,65 @@ def test_a_rollback_to_one_server_keeps_it_serving(tmp_path):
 
 
 @needs_root
+def test_an_emptied_first_pod_begins_no_ensemble_beside_a_pod_with_data(tmp_path):
+    """The third pod has the data, but no quorum. The data is back when the second pod is, with or without its volume."""
+    os.chmod(tmp_path, 0o755)
+    cluster = Cluster(tmp_path, Image.unpack(built("*image-amd64.tar")), "replicaCount=1")
+    log = tmp_path / "zookeeper-0" / "log"
+
+    def lose(*emptied: int) -> None:
+        cluster.kill(0, 1)
+        log.unlink()
+        for pod in emptied:
+            shutil.rmtree(tmp_path / f"zookeeper-{pod}" / "data")
+
+    def assert_waits(reason: str) -> None:
+        begun = tmp_path / "zookeeper-0/data/data/conf/zoo.cfg"
+        wait_until(lambda: reason in log.read_text() or begun.exists(), "the first pod waits or begins")
+        assert not begun.exists(), log.read_text()
+
+    def assert_data_is_back() -> None:
+        cluster.await_ready(0, 1, 2)
+        for pod in cluster.pods.values():
+            assert "kept" in pod.container.run("grevy", "ls", "/", "--server", "localhost:2181").stdout
+
+    try:
+        # `kubectl scale` adds two pods, and leaves the number in the ConfigMap.
+        cluster.start(0)
+        cluster.await_ready(0)
+        assert "waiting for an ensemble" not in log.read_text()
+        assert cluster.client().run("grevy", "create", "/kept").returncode == 0
+        cluster.start(1)
+        cluster.start(2)
+        wait_until(lambda: cluster.voters() == 3, "all vote", 60, interval=0.5)
+        assert_data_is_back()
+
+        lose(0)
+        cluster.set_dns(answers=False)
+        cluster.start(0)
+        assert_waits("waiting for an ensemble")
+        cluster.set_dns(answers=True)
+        assert_waits("has the data of an ensemble")
+        cluster.start(1)
+        assert_data_is_back()
+
+        lose(0, 1)
+        cluster.find("ConfigMap", "zookeeper-release")["data"]["replicas"] = "3"
+        # Bash counts on from there, so the time to look for other pods is over at once.
+        cluster.spec["env"].append({"name": "SECONDS", "value": "20"})
+        cluster.start(0)
+        cluster.start(1)
+        assert_waits("has the data of an ensemble")
+        documented = re.search(r"kubectl exec zookeeper-0 -- (mkdir .*)", (REPOSITORY / "docs/kubernetes.md").read_text())
+        assert documented
+        for pod in [0, 1]:
+            assert cluster.pods[pod].container.run(*documented[1].split()).returncode == 0
+        assert_data_is_back()
+    finally:
+        cluster.end()
+
+
+@needs_root
 def test_copied_volumes_serve_in_another_namespace(tmp_path):
     """They name the servers of the first one, which may still run."""
     os.chmod(tmp_path, 0o755)

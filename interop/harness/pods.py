@@ -60,6 +60,9 @@ class Cluster:
         self.addresses = itertools.count(2)
         self.hosts = folder / "hosts"
         self.hosts.write_text("127.0.0.1 localhost\n")
+        self.names = {f"/etc/{name}": folder / name for name in ["hosts", "nsswitch.conf", "resolv.conf"]}
+        # No name server listens there.
+        self.names["/etc/resolv.conf"].write_text("nameserver 127.0.0.1\n")
         _ip("netns", "add", self.hub)
         _ip("-n", self.hub, "link", "set", "lo", "up")
         _ip("-n", self.hub, "link", "add", "hub", "type", "bridge")
@@ -67,6 +70,7 @@ class Cluster:
         _ip("-n", self.hub, "link", "set", "hub", "up")
         self.ends = threading.Event()
         self.lock = threading.Lock()
+        self.set_dns(answers=True)
         self.prober = threading.Thread(target=self._probe)
         self.prober.start()
 
@@ -104,7 +108,7 @@ class Cluster:
         _ip("-n", network, "link", "set", "lo", "up")
         home = self.folder / f"zookeeper-{number}"
         release = home / "release"
-        volumes = {"/etc/hosts": self.hosts, "/opt/grevy/release": release}
+        volumes = self.names | {"/opt/grevy/release": release}
         for name, inside in [("data", "/bitnami/zookeeper"), ("tmp", "/tmp")]:
             volumes[inside] = home / name
             volumes[inside].mkdir(parents=True, exist_ok=True)
@@ -146,6 +150,26 @@ class Cluster:
             assert code == 0, f"zookeeper-{number} ended with {code}"
             self.disconnect(number)
 
+    def kill(self, *numbers: int) -> None:
+        """Ends pods without their hook, as when their machines fail."""
+        for number in numbers:
+            with self.lock:
+                pod = self.pods.pop(number)
+                self._write_hosts()
+            kill_all(pod.process)
+            self.disconnect(number)
+
+    def set_dns(self, *, answers: bool) -> None:
+        """Lets every lookup fail, or work. A DNS that works also tells that a name does not exist."""
+        with self.lock:
+            self.has_dns = answers
+            # Lookups fail first and work last, so that none finds a name missing in between.
+            if not answers:
+                self.names["/etc/nsswitch.conf"].write_text("hosts: files dns\n")
+            self._write_hosts()
+            if answers:
+                self.names["/etc/nsswitch.conf"].write_text("hosts: files\n")
+
     def disconnect(self, number: int) -> None:
         """Removes the network of a pod that has ended, so that the pod can start again."""
         # The kernel removes the link later than the namespace, unless it is told to do so now.
@@ -160,7 +184,7 @@ class Cluster:
 
     def client(self, name: str = "client", variables: dict[str, str] | None = None) -> Container:
         """A container beside the pods."""
-        volumes = {"/etc/hosts": self.hosts}
+        volumes = dict(self.names)
         more = {"GREVY_SERVER": f"zookeeper.{self.domain}:2181"} | (variables or {})
         return Container(self.image, self.folder, name=name, network=self.hub, variables=more, volumes=volumes)
 
@@ -184,7 +208,7 @@ class Cluster:
 
     def _write_hosts(self) -> None:
         lines = ["127.0.0.1 localhost"]
-        for number, pod in self.pods.items():
+        for number, pod in self.pods.items() if self.has_dns else []:
             lines.append(f"{pod.address} zookeeper-{number}.zookeeper-headless.{self.domain} zookeeper-headless.{self.domain}")
             if pod.is_ready:
                 lines.append(f"{pod.address} zookeeper.{self.domain} zookeeper")
