@@ -200,6 +200,41 @@ def test_a_rollback_to_one_server_keeps_it_serving(tmp_path):
 
 
 @needs_root
+def test_an_upgrade_goes_on_without_taking_votes_only_if_no_pod_can_have_one(tmp_path):
+    """Otherwise, Helm would delete pods that the quorum needs."""
+    os.chmod(tmp_path, 0o755)
+    cluster = Cluster(tmp_path, Image.unpack(built("*image-amd64.tar")), "replicaCount=1")
+    [spec] = cluster.find("Job", "zookeeper-shrink")["spec"]["template"]["spec"]["containers"]
+    without_dns = tmp_path / "without-dns"
+    without_dns.write_text("hosts: files dns\n")
+    jobs = {}
+
+    def start(name: str, command: list[str], volumes: dict) -> None:
+        container = cluster.client(name, cluster.variables(spec))
+        container.volumes |= volumes
+        with (tmp_path / f"{name}.log").open("wb") as log:
+            jobs[name] = container.popen(command, stderr=log)
+
+    def outcome(name: str) -> str:
+        if "no ensemble serves" in (tmp_path / f"{name}.log").read_text():
+            return "waits"
+        return "" if jobs[name].poll() is None else f"ends with {jobs[name].returncode}"
+
+    try:
+        # Argo CD runs this job before the first install, too.
+        start("first", spec["command"], {})
+        start("no-dns", spec["command"], {"/etc/nsswitch.conf": without_dns})
+        # The chart gives only the number if Helm sees the StatefulSet.
+        start("pending", spec["command"][:2], {})
+        wait_until(lambda: all(map(outcome, jobs)), "all jobs end or wait")
+        assert {name: outcome(name) for name in jobs} == {"first": "ends with 0", "no-dns": "waits", "pending": "waits"}
+    finally:
+        for job in jobs.values():
+            kill_all(job)
+        cluster.end()
+
+
+@needs_root
 def test_an_emptied_first_pod_begins_no_ensemble_beside_a_pod_with_data(tmp_path):
     """The third pod has the data, but no quorum. The data is back when the second pod is, with or without its volume."""
     os.chmod(tmp_path, 0o755)

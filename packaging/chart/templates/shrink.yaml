@@ -47,7 +47,9 @@ spec:
 {{- $old := lookup "apps/v1" "StatefulSet" (include "grevy.namespace" .) $fullname }}
 {{- /* Without access to the cluster, nothing is found, and the job is made. A service without a StatefulSet is what the move from another chart leaves. */ -}}
 {{- $service := lookup "v1" "Service" (include "grevy.namespace" .) $fullname }}
-{{- if or (and (not $old) (not $service)) (gt (int (dig "spec" "replicas" 0 (default dict $old))) (int .Values.replicaCount)) }}
+{{- if and (not $old) (not $service) }}
+{{- include "grevy.shrink" (list . "shrink" "pre-upgrade,post-upgrade" "--if-it-has-pods") }}
+{{- else if gt (int (dig "spec" "replicas" 0 (default dict $old))) (int .Values.replicaCount) }}
 {{- include "grevy.shrink" (list . "shrink" "pre-upgrade,post-upgrade") }}
 {{- end }}
 ---
