@@ -114,6 +114,9 @@ struct Options {
     /// Number of watchers in `watchers`.
     #[arg(long, default_value_t = 10_000)]
     watchers: usize,
+    /// Only the neighbours in `beside` whose names contain this text; may be repeated.
+    #[arg(long)]
+    neighbour: Vec<String>,
     /// Writes per second in `million-set`, `million-snapshot`, `ens-rate` and `ens-joining`.
     #[arg(long, default_value_t = 5_000)]
     rate: u64,
@@ -256,6 +259,7 @@ fn measure(options: &Options, rows: &Rows, mut kinds: Vec<Kind>) -> Result<ExitC
         millions: options.millions.max(1),
         sessions: options.sessions,
         watchers: options.watchers,
+        neighbours: options.neighbour.clone(),
         rate: options.rate.max(1),
         wait_idle: Duration::from_secs_f64(options.wait_idle),
         attempts: options.attempts.max(1),

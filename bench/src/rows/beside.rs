@@ -38,6 +38,16 @@ enum Neighbour {
 }
 
 impl Neighbour {
+    /// Returns the neighbours for a kind of server whose names contain one of the `parts`; all without any.
+    fn chosen(kind: Kind, parts: &[String]) -> Vec<Self> {
+        Large::all(kind == Kind::Grevy)
+            .map(Neighbour::Asks)
+            .chain(Crowd::ALL.map(Neighbour::Crowd))
+            .chain([Neighbour::Reconnects, Neighbour::Watched])
+            .filter(|it| parts.is_empty() || parts.iter().any(|part| it.name().contains(part)))
+            .collect()
+    }
+
     const fn name(self) -> &'static str {
         match self {
             Neighbour::None => "nobody",
@@ -120,6 +130,7 @@ fn measure_all(
     row: &'static str,
     places: &Places,
 ) -> Result<()> {
+    let chosen = Neighbour::chosen(kind, &bench.settings.neighbours);
     let mut client = Client::connect(places.ordinary.address, PATIENCE)?;
     let sizes = Crowd::ALL.map(|crowd| crowd.size);
     for size in sizes.into_iter().chain([LARGEST]).collect::<BTreeSet<_>>() {
@@ -127,15 +138,9 @@ fn measure_all(
     }
     keys::make_directories(&mut client, KEYS)?;
     closed::fill(&places.ordinary, KEYS)?;
-    let asks = Large::all(kind == Kind::Grevy).map(Neighbour::Asks);
     // The first measurement only warms the server up.
     let mut is_warm = false;
-    for neighbour in [Neighbour::None, Neighbour::None]
-        .into_iter()
-        .chain(asks)
-        .chain(Crowd::ALL.map(Neighbour::Crowd))
-        .chain([Neighbour::Reconnects, Neighbour::Watched])
-    {
+    for neighbour in [Neighbour::None; 2].into_iter().chain(chosen) {
         let latencies = beside(bench, places, neighbour)?;
         if !std::mem::replace(&mut is_warm, true) {
             continue;

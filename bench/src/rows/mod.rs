@@ -73,6 +73,8 @@ pub struct Settings {
     pub millions: u64,
     pub sessions: usize,
     pub watchers: usize,
+    /// Parts of the names of the neighbours in `beside`. Empty: all neighbours.
+    pub neighbours: Vec<String>,
     /// Writes per second in `million-set`.
     pub rate: u64,
     /// Longest wait before each measurement until other processes are idle.
