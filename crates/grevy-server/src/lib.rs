@@ -28,6 +28,7 @@ pub mod sockets;
 pub mod stats;
 pub mod storage;
 pub mod stranger;
+mod time_slice;
 pub mod timer;
 pub mod tree_lock;
 mod user;

@@ -362,6 +362,7 @@ fn start_log_thread(
     let thread = std::thread::Builder::new()
         .name("log".to_owned())
         .spawn(move || {
+            crate::time_slice::shorten();
             let durable = log_thread::run(&shared, files, &mut helpers);
             helpers.snapshotter.stop();
             // An error means that nobody waits for the signal any more.

@@ -6,6 +6,7 @@ use crate::clients::dispatch::send_all;
 use crate::clients::shared::Shared;
 use crate::clients::{busy, rush};
 use crate::peers::quorum::outbox;
+use crate::time_slice;
 use grevy_proto::Id;
 use std::io;
 use std::net::{SocketAddr, TcpStream};
@@ -59,6 +60,7 @@ impl Workers {
             let thread = std::thread::Builder::new()
                 .name(format!("worker-{number}"))
                 .spawn(move || {
+                    time_slice::shorten();
                     runtime.spawn(outbox::keep_sending());
                     runtime.spawn(busy::keep_serving());
                     runtime.spawn(take_over(shared, number, accepted));

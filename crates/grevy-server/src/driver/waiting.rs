@@ -132,7 +132,11 @@ impl Waiting {
     pub fn start(&self, driver: Weak<Driver>) -> io::Result<()> {
         let shared = self.0.clone();
         let thread = std::thread::Builder::new().name("busy-node".to_owned());
-        thread.spawn(move || run(&shared, &driver)).map(drop)
+        let work = move || {
+            crate::time_slice::shorten();
+            run(&shared, &driver);
+        };
+        thread.spawn(work).map(drop)
     }
 
     /// Whether no message waits, so that the next one overtakes none.

@@ -71,6 +71,7 @@ impl Ports {
         std::thread::Builder::new()
             .name("peers".to_owned())
             .spawn(move || {
+                crate::time_slice::shorten();
                 runtime.block_on(self.run(commands));
                 // Do not wait for a name that is being looked up.
                 runtime.shutdown_background();
