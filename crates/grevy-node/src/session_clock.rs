@@ -20,6 +20,9 @@ use deadlines::Deadlines;
 use grevy_proto::{ServerId, SessionId};
 use grevy_zab::LinkId;
 
+/// Tells when a connection has last heard its client.
+pub(crate) type Hearing<'a> = &'a dyn Fn(ClientId) -> Option<Time>;
+
 /// Owner of a session: requests that come in elsewhere are refused (P20).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Owner {
@@ -394,13 +397,20 @@ impl SessionClock {
         }
     }
 
-    /// Gives all sessions at least a tick from `now`, because this server could hear nobody for a
-    /// while.
-    pub(crate) fn grant_tick(&mut self, now: Time) {
-        let until = self.deadline(now, self.tick);
-        let early: Vec<_> = self.deadlines.up_to(until).collect();
-        for session in early {
-            self.put_off(session, until);
+    /// Gives all sessions time to be heard after a `pause` in which this server could hear nobody. Each gets at least a
+    /// tick from `now`. Pings may have been lost meanwhile, so a session also gets the time until its next one. That
+    /// is a third of its timeout, but no more than the pause has taken from the session.
+    pub(crate) fn make_up_for(&mut self, pause: Duration, now: Time, heard: Hearing<'_>) {
+        let tick = self.tick;
+        for (id, entry) in &mut self.sessions {
+            let most = pause.min(entry.timeout() / 3);
+            if entry.deadline > now + tick + most {
+                continue;
+            }
+            let heard = entry.client().and_then(heard);
+            let end = heard.map_or(entry.deadline, |heard| heard + entry.timeout());
+            let lost = most.min(end + pause - now);
+            entry.put_off(*id, next_tick(now + tick + lost, tick), &mut self.deadlines);
         }
     }
 
@@ -435,10 +445,14 @@ impl SessionClock {
     }
 
     fn deadline(&self, heard: Time, timeout: Duration) -> Time {
-        let tick = u64::try_from(self.tick.as_micros()).unwrap_or(u64::MAX);
-        let at = (heard + timeout).0;
-        Time((at / tick + 1).saturating_mul(tick))
+        next_tick(heard + timeout, self.tick)
     }
+}
+
+/// The first multiple of `tick` after `time`.
+fn next_tick(time: Time, tick: Duration) -> Time {
+    let tick = u64::try_from(tick.as_micros()).unwrap_or(u64::MAX);
+    Time((time.0 / tick + 1).saturating_mul(tick))
 }
 
 fn millis(duration: Duration) -> u32 {

@@ -11,6 +11,7 @@ use crate::forwarding::{Kind, Waiting, sync_request};
 use crate::node::Node;
 use crate::output::{Output, Service};
 use crate::request::{Asker, Request};
+use crate::session_clock::Hearing;
 use crate::time::{Now, Time};
 use crate::watches::Watches;
 use alloc::vec::Vec;
@@ -395,15 +396,24 @@ impl Node {
         }
     }
 
-    /// Gives sessions more time after a pause in which this server did not run. Before any expires,
-    /// clients are heard, learners report, and disconnected clients can come back.
+    /// Gives sessions another tick after a pause of unknown length; see [`Node::stood_still_for`].
     pub fn stood_still(&mut self, now: Now) {
+        self.make_up_for(Duration::ZERO, now, &|_| None);
+    }
+
+    /// Gives sessions more time after a `pause` in which this server did not run. Before any expires,
+    /// clients are heard, learners report, and disconnected clients can come back.
+    pub fn stood_still_for(&mut self, now: Now, pause: Duration, clients: &impl Clients) {
+        self.make_up_for(pause, now, &|client| clients.heard(client));
+    }
+
+    fn make_up_for(&mut self, pause: Duration, now: Now, heard: Hearing<'_>) {
         // No session ends by a learner's deadlines, and nearly all of them are long past.
         if self.peer.leads() {
-            self.clock.grant_tick(now.time);
+            self.clock.make_up_for(pause, now.time, heard);
         }
-        self.local.clock.grant_tick(now.time);
-        self.read_only.clock.grant_tick(now.time);
+        self.local.clock.make_up_for(pause, now.time, heard);
+        self.read_only.clock.make_up_for(pause, now.time, heard);
     }
 
     /// Runs everything that is due: session expiry, container cleanup and the ensemble's timers.

@@ -20,10 +20,10 @@ fn notice_pause(driver: &Driver, now: Now) {
     if let Some(pause) = driver.pulse.beat(now.time) {
         warn!(
             "this server stood still for {} ms: its process was stopped, or its machine is \
-             suspended or overloaded at times. Sessions get another tick to be heard",
+             suspended or overloaded at times. Sessions get more time to be heard",
             pause.as_millis()
         );
-        driver.with_node(|node, _| node.stood_still(now));
+        driver.with_node(|node, port| node.stood_still_for(now, pause, port));
     }
 }
 

@@ -72,6 +72,8 @@ pub struct Server {
     pub clock: Clock,
     /// The server does nothing until this time.
     pub paused_until: Option<Time>,
+    /// The time on the server's own clock at which that pause began.
+    paused_since: Time,
     /// Threads that get no processor until this time.
     pub starved: Option<(Threads, Time)>,
     /// Whether the server is not started again.
@@ -232,6 +234,7 @@ impl Server {
             incarnation: 0,
             clock: Clock::new(),
             paused_until: None,
+            paused_since: Time(0),
             starved: None,
             stays_down: false,
             members: membership.map(Memberships::new),
@@ -346,7 +349,8 @@ impl Server {
         let was_paused = self.paused_until.take_if(|until| *until <= now).is_some();
         if was_paused && ctx.options.bug != Some(Bug::ForgetsPauses) {
             let now = self.now_of(ctx);
-            self.with_node(ctx, |node, _, _| node.stood_still(now));
+            let pause = now.time - self.paused_since;
+            self.with_node(ctx, |node, _, port| node.stood_still_for(now, pause, port));
         }
         match task {
             Task::Socket(link) => self.serve(ctx, link),

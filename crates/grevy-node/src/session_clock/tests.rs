@@ -147,7 +147,7 @@ fn a_session_that_two_learners_report_waits_for_either() {
 fn after_a_pause_of_the_server_sessions_have_another_tick() {
     let mut clock = clock();
     clock.open(SessionId(2), Duration::from_secs(10), ms(1000));
-    clock.grant_tick(ms(9050));
+    clock.make_up_for(Duration::ZERO, ms(9050), &|_| None);
     assert_eq!(clock.due(ms(9199), 9), vec![]);
     assert_eq!(clock.due(ms(9200), 9), vec![(S, None)]);
     assert_eq!(
@@ -155,6 +155,27 @@ fn after_a_pause_of_the_server_sessions_have_another_tick() {
         2,
         "this one had time enough"
     );
+}
+
+#[test]
+fn after_a_long_pause_sessions_have_the_time_until_their_next_ping() {
+    let timeout = Duration::from_secs(9);
+    // The pause begins at 10 s. A session that was last heard at 2 s had a second left then.
+    for (opened, heard, pause, left) in [
+        (9000, None, 60_000, 3200),
+        (2000, Some(9000), 60_000, 3200),
+        (2000, Some(9000), 2000, 2200),
+        (2000, Some(2000), 60_000, 1200),
+        (2000, None, 60_000, 1300),
+    ] {
+        let mut clock = SessionClock::new(Duration::from_millis(100));
+        clock.open(S, timeout, ms(opened));
+        clock.attach(S, C, timeout, ms(opened));
+        let now = 10_000 + pause;
+        clock.make_up_for(Duration::from_millis(pause), ms(now), &|_| heard.map(ms));
+        let case = (opened, heard, pause);
+        assert_eq!(clock.next_deadline(), Some(ms(now + left)), "{case:?}");
+    }
 }
 
 #[test]

@@ -115,7 +115,9 @@ pub fn check(case: &mut Case<'_>) {
         let is_told = conversation.is_read_only();
         let served = spells.iter().any(|spell| spell.links.contains(&link));
         let session = conversation.session();
-        if served && !conversation.asked.read_only {
+        // The port for linearizable reads needs a leader, whatever its clients accept.
+        let accepts = conversation.asked.read_only && !conversation.is_linearizable;
+        if served && !accepts {
             let what = format!(
                 "link {} is served without a leader, but does not accept this",
                 link.0

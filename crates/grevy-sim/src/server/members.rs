@@ -152,25 +152,30 @@ impl Server {
     pub fn pause(&mut self, ctx: &mut Context, micros: u64) {
         let at = ctx.schedule.now();
         trace!(ctx.trace, at, "s{} pauses for {micros} µs", self.index);
-        // Many events have been put off until the end of the earlier pause.
-        let until = Time(at.0 + micros);
-        let until = self.paused_until.map_or(until, |other| other.max(until));
-        self.paused_until = Some(until);
-        self.excuse(until);
+        self.stand_still(at, Time(at.0 + micros));
+        self.excuse();
     }
 
     /// Makes the clock jump ahead by `micros`, as after a suspended machine wakes.
     pub fn jump_clock(&mut self, ctx: &mut Context, micros: u64) {
         let at = ctx.schedule.now();
         trace!(ctx.trace, at, "s{} clock jumps by {micros} µs", self.index);
+        self.stand_still(at, at);
         self.clock.jump(at, micros);
-        self.paused_until.get_or_insert(at);
-        self.excuse(self.paused_until.map_or(at, |until| until.max(at)));
+        self.excuse();
     }
 
-    /// Counts the leader as heard until `until`: a paused server cannot notice the silence earlier.
-    fn excuse(&mut self, until: Time) {
-        if let Some(run) = &mut self.run {
+    /// Begins or prolongs a pause. Many events have been put off until the end of an earlier one.
+    fn stand_still(&mut self, now: Time, until: Time) {
+        if self.paused_until.is_none() {
+            self.paused_since = self.clock.local(now);
+        }
+        self.paused_until = self.paused_until.max(Some(until));
+    }
+
+    /// Counts the leader as heard until the pause ends: a paused server cannot notice the silence earlier.
+    fn excuse(&mut self) {
+        if let (Some(run), Some(until)) = (&mut self.run, self.paused_until) {
             run.heard_leader = self.clock.local(until);
         }
     }
