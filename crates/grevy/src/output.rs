@@ -1,14 +1,23 @@
-//! Writes log lines so that a full disk or a slow reader never stops or delays the server.
+//! Writes log lines so that a full disk or a slow reader never stops the server.
 //!
 //! Lines that cannot be written are dropped and counted. When writing works again, a line reports
 //! the number of dropped lines. A pipe buffers about 64 KiB for a slow reader.
+//!
+//! A thread waits a moment for such a reader, without any lock. Other threads leave their lines with
+//! that thread meanwhile. So a flood of lines from the audit log's thread keeps no client waiting.
 
+use crate::repeats::AUDIT;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fd::BorrowedFd;
+use rustix::io::retry_on_intr;
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::fmt::Write as _;
 use std::io::{self, Write};
 use std::panic::{self, PanicHookInfo};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tracing::{Level, Metadata};
+use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 
@@ -17,27 +26,30 @@ pub const CLOSED_PIPE: u8 = 141;
 
 /// Largest write that does not block on a pipe that is ready for writing.
 const CHUNK: usize = 4096;
-/// Longest wait for a slow reader, in ms. There is no wait while lines are being dropped.
-const PATIENCE: i64 = 100;
+/// Longest wait for a slow reader to take something. There is no wait while lines are being dropped.
+const PATIENCE: Duration = Duration::from_millis(100);
+/// Unwritten bytes beyond which no thread leaves its lines with another one.
+const MOST_LEFT: usize = 64 << 10;
 
 /// Standard error, for the log and for errors.
-pub static STDERR: Output = Output::new(Stream::Stderr);
+pub static STDERR: Output = Output::new(rustix::stdio::stderr(), PATIENCE);
 /// Standard output.
-pub static STDOUT: Output = Output::new(Stream::Stdout);
+pub static STDOUT: Output = Output::new(rustix::stdio::stdout(), PATIENCE);
 
 /// Standard output or standard error, with the number of dropped lines.
 pub struct Output {
-    stream: Stream,
+    stream: BorrowedFd<'static>,
+    patience: Duration,
     state: Mutex<State>,
 }
 
-#[derive(Clone, Copy)]
-enum Stream {
-    Stdout,
-    Stderr,
-}
-
 struct State {
+    /// Lines that wait for the reader. Some thread waits as long as there are any.
+    unwritten: Vec<u8>,
+    /// Number of bytes that were written or dropped before these.
+    done: u64,
+    /// Number of threads that wait for the reader.
+    waiting: usize,
     /// Number of dropped lines that are not reported yet.
     lost: u64,
     /// True if only a part of the last line was written.
@@ -45,15 +57,27 @@ struct State {
     is_json: bool,
 }
 
+impl State {
+    fn drop_unwritten(&mut self) {
+        let lines = std::mem::take(&mut self.unwritten);
+        self.lost += count_lines(&lines);
+        self.done += lines.len() as u64;
+    }
+}
+
 impl Output {
-    const fn new(stream: Stream) -> Self {
+    const fn new(stream: BorrowedFd<'static>, patience: Duration) -> Self {
         let state = State {
+            unwritten: Vec::new(),
+            done: 0,
+            waiting: 0,
             lost: 0,
             is_torn: false,
             is_json: false,
         };
         Self {
             stream,
+            patience,
             state: Mutex::new(state),
         }
     }
@@ -65,72 +89,129 @@ impl Output {
 
     /// Writes whole lines, or drops them.
     pub fn say(&self, lines: &str) {
-        self.put(lines.as_bytes());
+        self.put(lines.as_bytes(), false);
     }
 
-    fn put(&self, lines: &[u8]) {
+    /// Writes or drops the lines that were left with other threads, because the process ends.
+    pub fn finish(&self) {
+        self.put(b"", false);
+    }
+
+    /// Writes whole lines, or drops them. `may_leave`: whether that can be left to a thread that waits anyway.
+    fn put(&self, lines: &[u8], may_leave: bool) {
         let mut state = self.state();
-        if state.lost > 0 {
-            let note = missing(state.lost, state.is_json);
-            if !self.write(&mut state, note.as_bytes()) {
-                state.lost += 1;
+        if state.lost > 0 && !self.report_lost(&mut state) {
+            state.lost += count_lines(lines);
+            return;
+        }
+        let may_leave = may_leave && state.unwritten.len() < MOST_LEFT;
+        state.unwritten.extend_from_slice(lines);
+        let end = state.done + state.unwritten.len() as u64;
+        loop {
+            self.write_unwritten(&mut state);
+            let done = state.done;
+            if state.unwritten.is_empty() || state.waiting > 0 && (may_leave || done >= end) {
                 return;
             }
+            state.waiting += 1;
+            drop(state);
+            let is_late = self.await_room(self.patience).is_err();
+            state = self.state();
+            state.waiting -= 1;
+            // Another thread may have taken the room.
+            if is_late && state.done == done {
+                state.drop_unwritten();
+            }
+        }
+    }
+
+    /// Returns true if the report about dropped lines was written.
+    fn report_lost(&self, state: &mut State) -> bool {
+        let start = if state.is_torn { "\n" } else { "" };
+        let report = format!("{start}{}", missing(state.lost, state.is_json));
+        let written = self.write_some(report.as_bytes(), &mut state.is_torn);
+        if written.is_ok_and(|len| len == report.len()) {
             state.lost = 0;
         }
-        if !self.write(&mut state, lines) {
-            state.lost += 1;
-        }
+        state.lost == 0
     }
 
-    /// Returns true if all lines were written.
-    fn write(&self, state: &mut State, lines: &[u8]) -> bool {
-        let patience = if state.lost == 0 { PATIENCE } else { 0 };
-        if state.is_torn {
-            if !matches!(self.write_some(b"\n", patience), Ok(1)) {
-                return false;
-            }
-            state.is_torn = false;
-        }
-        let mut rest = lines;
-        while !rest.is_empty() {
-            let chunk = rest.get(..CHUNK).unwrap_or(rest);
-            match self.write_some(chunk, patience) {
-                Ok(written @ 1..) => rest = rest.get(written..).unwrap_or_default(),
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Ok(0) | Err(_) => {
-                    state.is_torn = rest.len() < lines.len();
-                    return false;
+    /// Writes as much as the reader has room for. Drops all after an error.
+    fn write_unwritten(&self, state: &mut State) {
+        while !state.unwritten.is_empty() {
+            match self.write_some(&state.unwritten, &mut state.is_torn) {
+                Ok(written @ 1..) => {
+                    state.unwritten.drain(..written);
+                    state.done += written as u64;
                 }
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
+                Ok(0) | Err(_) => state.drop_unwritten(),
             }
         }
-        true
+        state.unwritten.shrink_to(CHUNK);
     }
 
-    fn write_some(&self, bytes: &[u8], patience: i64) -> io::Result<usize> {
-        let fd = match self.stream {
-            Stream::Stdout => rustix::stdio::stdout(),
-            Stream::Stderr => rustix::stdio::stderr(),
-        };
-        let timeout = Timespec {
-            tv_sec: 0,
-            tv_nsec: patience * 1_000_000,
-        };
-        if poll(&mut [PollFd::new(&fd, PollFlags::OUT)], Some(&timeout))? == 0 {
-            return Err(io::ErrorKind::WouldBlock.into());
+    /// Writes the first bytes without waiting, and notes whether these end within a line.
+    fn write_some(&self, bytes: &[u8], is_torn: &mut bool) -> io::Result<usize> {
+        self.await_room(Duration::ZERO)?;
+        let chunk = bytes.get(..CHUNK).unwrap_or(bytes);
+        // A pipe takes each chunk whole or not at all.
+        let end = chunk.iter().rposition(|byte| *byte == b'\n');
+        let lines = end.and_then(|end| chunk.get(..=end));
+        let written = rustix::io::write(self.stream, lines.unwrap_or(chunk))?;
+        if let Some(last) = bytes.get(..written).and_then(<[u8]>::last) {
+            *is_torn = *last != b'\n';
         }
-        Ok(rustix::io::write(fd, bytes)?)
+        Ok(written)
     }
 
-    fn state(&self) -> std::sync::MutexGuard<'_, State> {
+    fn await_room(&self, patience: Duration) -> io::Result<()> {
+        let timeout = Timespec::try_from(patience).unwrap_or_default();
+        let mut stream = [PollFd::new(&self.stream, PollFlags::OUT)];
+        match retry_on_intr(|| poll(&mut stream, Some(&timeout)))? {
+            0 => Err(io::ErrorKind::WouldBlock.into()),
+            _ => Ok(()),
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// For `tracing`, which writes one line at a time. Never fails.
-impl Write for &Output {
+fn count_lines(lines: &[u8]) -> u64 {
+    lines.iter().filter(|byte| **byte == b'\n').count() as u64
+}
+
+/// Takes one line from `tracing`. Never fails.
+pub struct Line<'a> {
+    output: &'a Output,
+    may_leave: bool,
+}
+
+impl<'a> MakeWriter<'a> for &Output {
+    type Writer = Line<'a>;
+
+    fn make_writer(&'a self) -> Line<'a> {
+        Line {
+            output: self,
+            may_leave: false,
+        }
+    }
+
+    /// An error may be the last line before the process ends. The audit log has a thread and a queue for waiting.
+    fn make_writer_for(&'a self, about: &Metadata<'_>) -> Line<'a> {
+        Line {
+            output: self,
+            may_leave: *about.level() != Level::ERROR && about.target() != AUDIT,
+        }
+    }
+}
+
+impl Write for Line<'_> {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.put(line);
+        self.output.put(line, self.may_leave);
         Ok(line.len())
     }
 
@@ -177,4 +258,52 @@ pub fn install_panic_hook() {
 fn is_failed_print(panicked: &PanicHookInfo<'_>) -> bool {
     let message = panicked.payload().downcast_ref::<String>();
     message.is_some_and(|message| message.starts_with("failed printing to std"))
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+    use std::io::{BufRead as _, BufReader, PipeReader, Read as _};
+    use std::os::fd::AsFd as _;
+
+    /// Returns an output to a full pipe, and the reader of that pipe.
+    fn full(patience: Duration) -> (Output, BufReader<PipeReader>) {
+        let (reader, writer) = io::pipe().unwrap();
+        let writer = &*Box::leak(Box::new(writer));
+        let output = Output::new(writer.as_fd(), patience);
+        while output.write_some(&[b'\n'; CHUNK], &mut false).is_ok() {}
+        (output, BufReader::new(reader))
+    }
+
+    fn next_lines(reader: &mut BufReader<PipeReader>, count: usize) -> Vec<String> {
+        let lines = reader.lines().map(Result::unwrap);
+        lines.filter(|it| !it.is_empty()).take(count).collect()
+    }
+
+    #[test]
+    fn lines_wait_for_no_slow_reader_while_another_thread_does() {
+        let (output, mut reader) = full(Duration::from_secs(600));
+        std::thread::scope(|scope| {
+            scope.spawn(|| output.put(b"audited\n", false));
+            while output.state().waiting == 0 {
+                std::thread::yield_now();
+            }
+            output.put(b"left\n", true);
+            assert_eq!(next_lines(&mut reader, 2), ["audited", "left"]);
+        });
+    }
+
+    #[test]
+    fn a_long_line_that_is_cut_off_is_counted_on_a_line_of_its_own() {
+        let (output, mut reader) = full(Duration::ZERO);
+        reader.get_mut().read_exact(&mut [0; CHUNK]).unwrap();
+        output.say(&format!("{}\n", "x".repeat(100 * CHUNK)));
+        output.say("second\nthird\n");
+        let mut before = vec![0; rustix::io::ioctl_fionread(reader.get_ref()).unwrap() as usize];
+        reader.get_mut().read_exact(&mut before).unwrap();
+        output.say("fourth\n");
+        let lines: Vec<_> = reader.lines().take(3).map(Result::unwrap).collect();
+        assert!(lines[1].contains(" 3 log lines were dropped"), "{lines:?}");
+        assert_eq!([&lines[0], &lines[2]], ["", "fourth"]);
+    }
 }

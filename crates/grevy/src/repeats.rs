@@ -22,7 +22,7 @@ const MOST_KINDS: usize = 256;
 /// Longer lines are written, and not kept, in bytes.
 const LONGEST: usize = 4096;
 /// The module of the audit log, in which each line counts.
-const AUDIT: &str = "grevy_server::audit";
+pub const AUDIT: &str = "grevy_server::audit";
 
 fn counts() -> MutexGuard<'static, Counts> {
     static COUNTS: Mutex<Counts> = Mutex::new(Counts(BTreeMap::new()));
@@ -35,7 +35,7 @@ pub struct Repeats;
 impl<S: Subscriber> Layer<S> for Repeats {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
         let (level, target) = (*event.metadata().level(), event.metadata().target());
-        if level > Level::INFO || target.starts_with(AUDIT) || target == module_path!() {
+        if level > Level::INFO || target == AUDIT || target == module_path!() {
             return true;
         }
         let mut fields = Vec::new();

@@ -144,6 +144,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
     // Does not wait for threads that are blocked by a disk.
     runtime.shutdown_background();
     repeats::sum_up_all();
+    STDERR.finish();
     match durable {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::from(UNEXPECTED),
@@ -163,6 +164,7 @@ fn outlive_size_limit() {
 fn start_anew() -> ExitCode {
     repeats::sum_up_all();
     info!("the disk accepts writes again; restarting the server");
+    STDERR.finish();
     let mut arguments = std::env::args_os();
     let name = arguments.next().unwrap_or_else(|| "grevy".into());
     let refused = Command::new(program()).arg0(name).args(arguments).exec();
@@ -226,7 +228,7 @@ fn start_logging() {
         .with_env_filter(filter)
         .with_target(false)
         .with_ansi(std::io::stderr().is_terminal())
-        .with_writer(|| &STDERR);
+        .with_writer(&STDERR);
     match std::env::var("GREVY_LOG_FORMAT").as_deref() {
         Ok("json") => {
             STDERR.use_json();

@@ -10,12 +10,15 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 use tracing::{error, warn};
 
 /// Size at which the next file begins, and number of older files to keep. The same as in the
 /// example of ZooKeeper's `logback.xml`.
 const FILE_SIZE: u64 = 10 << 20;
 const OLDER_FILES: u32 = 10;
+/// Least time between two reports that the disk is too slow.
+const CALM: Duration = Duration::from_secs(60);
 
 /// The open file.
 #[derive(Debug)]
@@ -29,6 +32,34 @@ pub struct AuditFile {
     missing: u64,
     /// Whether the next file could not begin, which has been reported.
     is_stuck: bool,
+    dropped: Dropped,
+}
+
+/// Lines that had no room among those that wait for the disk.
+#[derive(Debug, Default)]
+struct Dropped {
+    unreported: u64,
+    reported_at: Option<Instant>,
+}
+
+impl Dropped {
+    /// Counts further lines. Returns the sum if a report is due.
+    fn add(&mut self, lines: u64, now: Instant) -> Option<u64> {
+        self.unreported += lines;
+        let is_due = self.unreported > 0 && self.reported_at.is_none_or(|at| now - at >= CALM);
+        is_due.then(|| {
+            self.reported_at = Some(now);
+            std::mem::take(&mut self.unreported)
+        })
+    }
+}
+
+impl Drop for AuditFile {
+    fn drop(&mut self) {
+        if self.dropped.unreported > 0 {
+            self.report_dropped(self.dropped.unreported);
+        }
+    }
 }
 
 impl AuditFile {
@@ -44,6 +75,7 @@ impl AuditFile {
             file: open(path).map_err(|error| unusable(path, &error))?,
             missing: 0,
             is_stuck: false,
+            dropped: Dropped::default(),
         })
     }
 
@@ -130,17 +162,25 @@ impl AuditFile {
         self.is_stuck = error.is_some();
     }
 
+    fn report_dropped(&self, lines: u64) {
+        let path = self.path.display();
+        error!(
+            "{lines} lines are missing in the audit log {path}: its disk is too slow; move the file to a faster one"
+        );
+    }
+
     /// Reports when writing begins to fail, and when it succeeds again.
     fn report(&mut self, result: io::Result<()>, count: u64, lost: u64) {
         let path = self.path.display();
         match result {
+            Ok(()) if self.missing == 0 => {
+                if let Some(lines) = self.dropped.add(lost, Instant::now()) {
+                    self.report_dropped(lines);
+                }
+            }
             Ok(()) => {
                 let missing = std::mem::take(&mut self.missing) + lost;
-                if missing > 0 {
-                    error!(
-                        "{missing} lines are missing in the audit log {path}; it is written again"
-                    );
-                }
+                error!("{missing} lines are missing in the audit log {path}; it is written again");
             }
             Err(error) => {
                 if self.missing == 0 {
@@ -206,6 +246,14 @@ fn add(text: &mut String, time: &str, fields: &Fields<'_>, format: AuditFormat) 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn lines_that_a_slow_disk_costs_are_reported_once_a_minute() {
+        let (mut dropped, start) = (Dropped::default(), Instant::now());
+        let sums = [(0, 0), (1, 5), (2, 7), (60, 1), (61, 0), (200, 0)]
+            .map(|(second, lines)| dropped.add(lines, start + Duration::from_secs(second)));
+        assert_eq!(sums, [None, Some(5), None, None, Some(8), None]);
+    }
 
     /// A folder for one test, which is deleted afterwards.
     struct Folder(PathBuf);
