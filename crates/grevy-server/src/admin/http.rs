@@ -13,16 +13,19 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tracing::{debug, warn};
 
-/// Largest number of connections at a time; more have to wait.
+/// Largest number of connections at a time. Idle ones are closed if more come.
 const CONNECTIONS: usize = 64;
+/// Time for which a new connection keeps its place in any case.
+const FIRST_REQUEST: Duration = Duration::from_secs(1);
 /// Largest size of a request's line and headers in bytes.
 const HEAD_LIMIT: usize = 16 << 10;
 
@@ -58,23 +61,27 @@ pub(super) async fn run(
         Err(error) => return warn!("the admin server cannot start: {error}"),
     };
     let places = Arc::new(Semaphore::new(CONNECTIONS));
+    let crowded = watch::Sender::new(false);
     let refusals = Arc::new(Refusals::default());
     let mut connections = JoinSet::new();
     loop {
-        let Ok(place) = places.clone().acquire_owned().await else {
-            return;
-        };
         while connections.try_join_next().is_some() {}
         let accepted = listener.accept().await;
         refusals.sum_up(Instant::now());
         match accepted {
             Ok((stream, peer)) => {
                 let peer = canonical(peer);
+                crowded.send_replace(places.available_permits() == 0);
+                let Ok(place) = places.clone().acquire_owned().await else {
+                    return;
+                };
+                crowded.send_replace(false);
                 let mut connection = Connection {
                     wire: Wire::from(stream),
                     peer,
                     router: router.clone().layer(Extension(Peer(peer))),
                     idle,
+                    crowded: crowded.subscribe(),
                 };
                 let (encryption, metrics) = (encryption.clone(), metrics.clone());
                 let refusals = refusals.clone();
@@ -97,11 +104,19 @@ pub(super) async fn run(
     }
 }
 
+/// Returns when a new connection waits for a place, but not before [`FIRST_REQUEST`] is over.
+async fn must_make_way(crowded: &mut watch::Receiver<bool>) {
+    tokio::time::sleep(FIRST_REQUEST).await;
+    drop(crowded.wait_for(|is_crowded| *is_crowded).await);
+}
+
 struct Connection {
     wire: Wire,
     peer: SocketAddr,
     router: Router,
     idle: Duration,
+    /// Whether a new connection waits for a place.
+    crowded: watch::Receiver<bool>,
 }
 
 impl Connection {
@@ -116,7 +131,12 @@ impl Connection {
             return true;
         };
         let peer = self.peer;
-        match tokio::time::timeout(self.idle, encryption.accept(&mut self.wire)).await {
+        let accepted = tokio::select! {
+            biased;
+            accepted = tokio::time::timeout(self.idle, encryption.accept(&mut self.wire)) => accepted,
+            () = must_make_way(&mut self.crowded) => return false,
+        };
+        match accepted {
             Ok(Ok(Protocol::Tls(shown))) => {
                 self.router = self.router.clone().layer(Extension(shown));
                 true
@@ -145,15 +165,24 @@ impl Connection {
         }
     }
 
-    async fn serve(self) {
+    async fn serve(mut self) {
         let io = TokioIo::new(WriteTimeout::new(self.wire, self.idle));
-        let served = http1::Builder::new()
+        let serving = http1::Builder::new()
             .timer(TokioTimer::new())
             // The time also counts from the end of the previous request.
             .header_read_timeout(self.idle)
             .max_buf_size(HEAD_LIMIT)
-            .serve_connection(io, TowerToHyperService::new(self.router))
-            .await;
+            .serve_connection(io, TowerToHyperService::new(self.router));
+        let mut serving = pin!(serving);
+        let served = tokio::select! {
+            biased;
+            served = serving.as_mut() => served,
+            () = must_make_way(&mut self.crowded) => {
+                // A request that is under way gets its answer first.
+                serving.as_mut().graceful_shutdown();
+                serving.await
+            }
+        };
         if let Err(error) = served {
             let peer = self.peer;
             debug!(%peer, "connection of the admin server ended: {error}");

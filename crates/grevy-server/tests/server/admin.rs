@@ -381,6 +381,20 @@ fn idle_connections_are_ended() {
 }
 
 #[test]
+fn idle_connections_make_way_for_a_health_check() {
+    let server = TestServer::new("crowded", "admin.idleTimeout=600000\n");
+    let admin = server.admin.expect("there is an admin server");
+    let poll = |_| {
+        let mut poller = std::net::TcpStream::connect(admin).expect("a connection");
+        let request = b"GET /health HTTP/1.1\r\nHost: x\r\n\r\n";
+        std::io::Write::write_all(&mut poller, request).expect("it is sent");
+        poller
+    };
+    let _pollers: Vec<_> = (0..70).map(poll).collect();
+    assert_eq!(server.http("GET /health", "", "").0, 200);
+}
+
+#[test]
 fn server_starts_even_if_the_admin_port_is_taken() {
     let taken = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = taken.local_addr().expect("an address").port();
