@@ -22,15 +22,11 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// Most bytes for all clients together. The process can take half as much again: when many buffers
-/// double together, those they leave are free but not yet returned.
+/// Most bytes for all clients together, from 512 MiB of memory on. The process can take half as much again: when many
+/// buffers double together, those they leave are free but not yet returned.
 const LIMIT: usize = 128 << 20;
-/// Memory counts as short beyond this number of bytes.
-const SHORT: usize = LIMIT / 2;
-/// Bytes of output beyond which long answers wait in line.
-const FULL: usize = LIMIT / 4 * 3;
-/// Most bytes that count for the expected answers of one client. An estimate may be far too high.
-const MOST_EXPECTED: usize = LIMIT / 4;
+/// Replaces [`LIMIT`] on the smallest machines.
+const LEAST: usize = LIMIT / 8;
 /// Most bytes that clients may take up while they wait for the server, on machines with much memory.
 const MOST: usize = 4 * LIMIT;
 /// While memory is short, a client gets no more answers once this many bytes wait for it. Answers
@@ -53,8 +49,10 @@ const MOMENT: Duration = Duration::from_millis(20);
 pub(super) const STEP: u32 = 32 << 10;
 
 /// Memory that all connections take up.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Backlog {
+    /// Most bytes for all clients together.
+    limit: usize,
     bytes: AtomicUsize,
     /// Bytes of output, and of answers that are still to be made.
     output: AtomicUsize,
@@ -72,31 +70,55 @@ pub struct Backlog {
     uploads: Mutex<Uploads>,
 }
 
+impl Default for Backlog {
+    fn default() -> Self {
+        Self::new(0)
+    }
+}
+
 impl Backlog {
-    /// Returns an empty one, for a server that may use so many bytes of memory.
+    /// Returns an empty one, for a server that may use so many bytes of memory; 0 if that is unknown.
     pub fn new(memory: u64) -> Self {
-        let eighth = usize::try_from(memory / 8).unwrap_or(MOST);
+        let memory = usize::try_from(memory).unwrap_or(usize::MAX);
+        let limit = match memory {
+            0 => LIMIT,
+            _ => (memory / 4).clamp(LEAST, LIMIT),
+        };
         Self {
-            most: eighth.clamp(LIMIT, MOST),
-            ..Self::default()
+            limit,
+            bytes: AtomicUsize::new(0),
+            output: AtomicUsize::new(0),
+            with_output: AtomicUsize::new(0),
+            shared: AtomicUsize::new(0),
+            connections: AtomicUsize::new(0),
+            line: Mutex::default(),
+            has_line: AtomicBool::new(false),
+            line_has_formed: Notify::new(),
+            most: (memory / 8).clamp(limit, MOST),
+            uploads: Mutex::new(Uploads::within(limit / 2)),
         }
+    }
+
+    /// The number of bytes beyond which memory counts as short.
+    fn short(&self) -> usize {
+        self.limit / 2
     }
 
     /// Whether memory is short, so that clients that do not read must go.
     pub fn is_short(&self) -> bool {
-        self.bytes.load(Ordering::Relaxed) > SHORT
+        self.bytes.load(Ordering::Relaxed) > self.short()
     }
 
     /// Whether so many unsent bytes of one client are a reason to slow down the writers that add more. Few are enough
     /// if all clients together have much output.
     pub(crate) fn is_much(&self, unsent: usize) -> bool {
         let all = || self.output.load(Ordering::Relaxed) + self.shared.load(Ordering::Relaxed);
-        unsent > MUCH || unsent > SMALL && all() > SHORT / 2
+        unsent > MUCH || unsent > SMALL && all() > self.short() / 2
     }
 
     /// The bytes that slow clients take up, and the most that they may.
     pub fn used(&self) -> (usize, usize) {
-        (self.bytes.load(Ordering::Relaxed), LIMIT)
+        (self.bytes.load(Ordering::Relaxed), self.limit)
     }
 
     /// Whether clients must be looked after at short intervals.
@@ -113,7 +135,7 @@ impl Backlog {
     /// to an eighth of a share, never wait.
     pub fn lacks_room(&self, bytes: impl FnOnce() -> usize) -> Option<usize> {
         let bytes = (self.has_line() || self.is_full()).then(bytes)?;
-        let share = SHORT / self.with_output.load(Ordering::Relaxed).max(1);
+        let share = self.short() / self.with_output.load(Ordering::Relaxed).max(1);
         (bytes > LARGE_OUTPUT.max(share / 8)).then_some(bytes)
     }
 
@@ -147,13 +169,14 @@ impl Backlog {
         first
     }
 
+    /// Whether there is so much output that long answers wait in line.
     fn is_full(&self) -> bool {
-        self.output.load(Ordering::Relaxed) > FULL
+        self.output.load(Ordering::Relaxed) > self.limit / 4 * 3
     }
 
     /// Whether memory is used up, and not because of unfinished requests.
     fn has_too_much_output(&self) -> bool {
-        self.exceeds(LIMIT) && self.output.load(Ordering::Relaxed) > LIMIT
+        self.exceeds(self.limit) && self.output.load(Ordering::Relaxed) > self.limit
     }
 
     fn has_line(&self) -> bool {
@@ -165,7 +188,7 @@ impl Backlog {
     }
 
     fn share(&self) -> usize {
-        SHORT / self.connections.load(Ordering::Relaxed).max(1)
+        self.short() / self.connections.load(Ordering::Relaxed).max(1)
     }
 }
 
@@ -209,7 +232,8 @@ impl Held {
 
     /// Records how many bytes wait to be sent, and how many the answers to accepted reads will take.
     pub fn output(&mut self, backlog: &Backlog, bytes: usize, expected: usize) {
-        let new = (counted(bytes), counted(expected).min(MOST_EXPECTED));
+        // An estimate may be far too high.
+        let new = (counted(bytes), counted(expected).min(backlog.limit / 4));
         if new == (self.output, self.expected) {
             return;
         }
@@ -293,7 +317,7 @@ impl Held {
         let patience = match self.output {
             // A request on its way over a network may pause for longer than a moment.
             0 if backlog.exceeds(backlog.most) => MOMENT,
-            0 if backlog.exceeds(LIMIT.max(backlog.most / 2)) => PATIENCE,
+            0 if backlog.exceeds(backlog.limit.max(backlog.most / 2)) => PATIENCE,
             0 => NETWORK_PATIENCE,
             _ if backlog.exceeds(backlog.most) || backlog.has_too_much_output() => MOMENT,
             _ if backlog.has_line() => SHORT_PATIENCE,
@@ -327,6 +351,9 @@ fn counted(bytes: usize) -> usize {
 mod tests {
     use super::*;
 
+    const SHORT: usize = LIMIT / 2;
+    const FULL: usize = LIMIT / 4 * 3;
+
     fn at(millis: u64) -> Time {
         Time(millis * 1000)
     }
@@ -359,6 +386,20 @@ mod tests {
         assert!(backlog.is_much(SMALL + 1) && !backlog.is_short());
         watcher.shared(&backlog, 0);
         assert!(!backlog.is_much(SMALL + 1));
+    }
+
+    #[test]
+    fn clients_get_a_quarter_of_a_small_container() {
+        let backlogs = [32, 128, 512, 2048].map(|mib| Backlog::new(mib << 20));
+        let limits = backlogs
+            .each_ref()
+            .map(|it| (it.used().1 >> 20, it.most >> 20));
+        assert_eq!(limits, [(16, 16), (32, 32), (128, 128), (128, 256)]);
+        for (backlog, expected) in backlogs.iter().zip([true, true, false, false]) {
+            Held::default().output(backlog, 25 << 20, 0);
+            let must_wait = backlog.lacks_room(|| SHORT).is_some();
+            assert_eq!([backlog.is_short(), must_wait], [expected; 2]);
+        }
     }
 
     #[test]

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 /// Writes need a pass from this length on, in bytes.
 pub const LONG: usize = 64 << 10;
-/// No further pass is given while the writes that have one are this long together, in bytes.
+/// Room for the writes with a pass on a machine with much memory, in bytes.
 const ROOM: usize = 64 << 20;
 const STEP: usize = backlog::STEP as usize;
 /// Time without progress after which a pass goes to the next in line.
@@ -27,8 +27,6 @@ const LONG_PATIENCE: Duration = Duration::from_secs(3);
 const SHORT_PATIENCE: Duration = Duration::from_millis(30);
 /// Time after which even a steady sender gives way to those who wait.
 const TURN: Duration = Duration::from_secs(1);
-/// No turn ends while the parts of those who wait have this many bytes.
-const PARTS: usize = ROOM / 2;
 
 /// A long write that has begun to arrive.
 #[derive(Debug, Clone, Copy)]
@@ -51,8 +49,11 @@ struct Pass {
 }
 
 /// The passes, and the connections that wait for one.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Uploads {
+    /// No further pass is given while the writes that have one are this long together, in bytes. No turn ends while the
+    /// parts of those who wait have half as many.
+    room: usize,
     passes: HashMap<ClientId, Pass>,
     /// Length of all writes with a pass, in bytes.
     bytes: usize,
@@ -69,7 +70,28 @@ pub struct Uploads {
     waiting: HashMap<ClientId, (Upload, Waker)>,
 }
 
+impl Default for Uploads {
+    fn default() -> Self {
+        Self::within(ROOM)
+    }
+}
+
 impl Uploads {
+    /// Begins without passes, and with so many bytes of `room` for them.
+    pub(super) fn within(room: usize) -> Self {
+        Self {
+            room,
+            passes: HashMap::new(),
+            bytes: 0,
+            last_progress: Time(0),
+            last_return: None,
+            last_whole: None,
+            interrupted: HashSet::new(),
+            line: FairLine::default(),
+            waiting: HashMap::new(),
+        }
+    }
+
     /// Number of connections that wait for a pass.
     pub fn waiting(&self) -> usize {
         self.waiting.len()
@@ -85,7 +107,7 @@ impl Uploads {
         if goes_first {
             self.last_return = Some(now);
         }
-        if self.bytes < ROOM {
+        if self.bytes < self.room {
             self.give(id, upload, now);
             return true;
         }
@@ -135,7 +157,7 @@ impl Uploads {
             let has_stalled = now - pass.since > patience.min(PATIENCE);
             let gives_way = match has_stalled {
                 true => now - pass.since > patience,
-                false => now - pass.begun > TURN && parts < PARTS,
+                false => now - pass.begun > TURN && parts < self.room / 2,
             };
             if !gives_way || pass.upload.received >= pass.upload.len {
                 return true;
@@ -164,7 +186,7 @@ impl Uploads {
     }
 
     fn let_in(&mut self, now: Time) {
-        while self.bytes < ROOM
+        while self.bytes < self.room
             && let Some(id) = self.line.pop()
         {
             if let Some((upload, waker)) = self.waiting.remove(&id) {
@@ -277,7 +299,7 @@ mod tests {
 
     #[test]
     fn steady_senders_take_turns_while_the_waiting_parts_are_small() {
-        for (received, next) in [(0, 2), (PARTS + LONG, 1)] {
+        for (received, next) in [(0, 2), (ROOM / 2 + LONG, 1)] {
             let mut uploads = Uploads::default();
             assert!(ask(&mut uploads, 1, ROOM));
             let len = ROOM;
