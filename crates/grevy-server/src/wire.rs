@@ -51,6 +51,8 @@ struct Decrypting {
     session: Arc<Mutex<Connection>>,
     /// Received bytes that are not decrypted yet.
     encrypted: Vec<u8>,
+    /// Whether the other end sends nothing more. Its socket may stay open.
+    has_ended: bool,
 }
 
 impl From<TcpStream> for Wire {
@@ -132,6 +134,7 @@ impl Wire {
         self.reader.tls = Some(Box::new(Decrypting {
             session,
             encrypted: Vec::new(),
+            has_ended: false,
         }));
         Ok(())
     }
@@ -197,18 +200,16 @@ impl Reader {
             return self.socket.read_buf(into).await;
         };
         let before = into.len();
-        loop {
+        while !tls.has_ended && into.len() == before {
             tls.encrypted.reserve(READ);
             if self.socket.read_buf(&mut tls.encrypted).await? == 0 {
                 return Ok(0);
             }
             let ended = records::receive(&mut tls.session.lock(), &tls.encrypted, into);
             tls.encrypted.clear();
-            let ended = ended.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-            if ended || into.len() > before {
-                return Ok(into.len() - before);
-            }
+            tls.has_ended = ended.map_err(|it| io::Error::new(io::ErrorKind::InvalidData, it))?;
         }
+        Ok(into.len() - before)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Protocols and cipher suites by the names that Java gives them.
 
-use crate::{Error, Settings};
+use crate::{Error, Role, Settings};
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::version::{TLS12, TLS13};
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
@@ -32,6 +32,14 @@ impl Suites {
                 }
             }
             all.retain(known);
+        }
+        if settings.role == Role::Peer {
+            // TLS 1.2 cannot renew its keys, and a key of AES lasts for only 16 million packets.
+            let wears_out = |suite: &SupportedCipherSuite| match suite {
+                SupportedCipherSuite::Tls12(suite) => suite.common.confidentiality_limit < u64::MAX,
+                SupportedCipherSuite::Tls13(_) => false,
+            };
+            provider.cipher_suites.sort_by_key(wears_out);
         }
         let is_usable = |suite: &SupportedCipherSuite| versions.contains(&suite.version());
         if !provider.cipher_suites.iter().any(is_usable) {

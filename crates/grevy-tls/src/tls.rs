@@ -270,6 +270,8 @@ impl Loaded {
         // Each connection proves anew who it is, so that renewed stores hold for all of them.
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
+        // Connections between servers last long, so the order of the suites matters.
+        server.ignore_client_order = settings.role == Role::Peer;
 
         let verifier: Arc<dyn ServerCertVerifier> = Arc::new(OfServers {
             trust: trust.clone(),

@@ -103,6 +103,19 @@ async fn servers_change_over_to_tls_in_three_rounds() {
 }
 
 #[tokio::test]
+async fn servers_with_tls_1_2_choose_keys_that_do_not_wear_out() {
+    let (folder, authority) = (Folder::new(), Authority::new("authority"));
+    let settings = Settings {
+        protocol: Some("TLSv1.2".to_owned()),
+        ..settings(&folder, &authority.issue("one", Kind::Usual), &authority)
+    };
+    let security = encrypted(&settings, true, false);
+    let call = connect(&security, &security).await.0.unwrap();
+    let suite = call.with_session(|it| format!("{:?}", it.negotiated_cipher_suite()));
+    assert!(suite.as_ref().unwrap().contains("CHACHA20"), "{suite:?}");
+}
+
+#[tokio::test]
 async fn certificates_must_be_for_servers_of_the_ensemble() {
     let (folder, authority) = (Folder::new(), Authority::new("authority"));
     let member = authority.issue("one", Kind::Usual);
