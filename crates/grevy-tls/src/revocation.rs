@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use rustls::pki_types::UnixTime;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 use webpki::{
     CertRevocationList, Error, ExpirationPolicy, OwnedCertRevocationList, RevocationOptions,
@@ -22,6 +23,10 @@ const MAX_ADDRESSES: usize = 64;
 const REFRESH: Duration = Duration::from_secs(5 * 60);
 /// Time after which a list is fetched again that could not be had.
 const RETRY: Duration = Duration::from_secs(30);
+/// Results of checks with a list.
+const UNTRIED: u8 = 0;
+const FAILED: u8 = 1;
+const PASSED: u8 = 2;
 
 /// All known lists, by address.
 #[derive(Debug, Default)]
@@ -29,15 +34,36 @@ pub struct Revocation(Mutex<BTreeMap<String, Entry>>);
 
 #[derive(Debug)]
 struct Entry {
-    list: Option<List>,
+    list: Option<Arc<List>>,
+    /// Issue of the newest earlier list that has passed a check, in seconds since 1970.
+    passed: i64,
     due: Instant,
     /// Why the last attempt to fetch it failed.
     failure: Option<String>,
 }
 
+impl Entry {
+    /// Returns the issue of the oldest list that may replace the present one. Others may be able to change an answer, so a
+    /// list keeps older ones out. A wrong list must not do that.
+    fn earliest(&mut self) -> i64 {
+        let Some(list) = &self.list else {
+            return self.passed;
+        };
+        match list.trial.load(Ordering::Relaxed) {
+            // An expired list is never tried.
+            UNTRIED if list.expires > seconds(UnixTime::now()) => return list.issued,
+            PASSED => self.passed = list.issued,
+            _ => {}
+        }
+        self.passed
+    }
+}
+
 #[derive(Debug)]
 struct List {
-    parsed: Arc<CertRevocationList<'static>>,
+    parsed: CertRevocationList<'static>,
+    /// The best result of checks with this list. Only a certificate's path tells the key for its signature.
+    trial: AtomicU8,
     /// In seconds since 1970.
     issued: i64,
     /// In seconds since 1970.
@@ -63,22 +89,26 @@ impl Revocation {
         now: UnixTime,
         verify: impl FnOnce(RevocationOptions<'_>) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let lists = self.lists(now);
-        let lists: Vec<&CertRevocationList<'_>> = lists.iter().map(|list| &**list).collect();
-        let result = match RevocationOptionsBuilder::new(&lists) {
-            Ok(options) => verify(
-                options
-                    .with_expiration_policy(ExpirationPolicy::Enforce)
-                    .build(),
-            ),
-            Err(_) => Err(Error::UnknownRevocationStatus),
-        };
-        if result == Err(Error::UnknownRevocationStatus) {
-            let others = path.intermediate_certificates().map(|it| it.der());
-            for certificate in others.chain([path.end_entity().der()]) {
-                if let Some(certificate) = Certificate::parse(&certificate) {
-                    self.want(&certificate);
-                }
+        let others = path.intermediate_certificates().map(|it| it.der());
+        let chain: Vec<_> = others.chain([path.end_entity().der()]).collect();
+        let chain: Vec<_> = chain.iter().filter_map(Certificate::parse).collect();
+        chain.iter().for_each(|certificate| self.want(certificate));
+        let lists = self.lists(&chain, now);
+        let lists = lists.ok_or(Error::UnknownRevocationStatus)?;
+        let parsed: Vec<_> = lists.iter().map(|list| &list.parsed).collect();
+        let options = RevocationOptionsBuilder::new(&parsed)
+            .map_err(|_| Error::UnknownRevocationStatus)?
+            .with_expiration_policy(ExpirationPolicy::Enforce);
+        let result = verify(options.build());
+        if chain.iter().all(names_a_list) {
+            let trial = match result {
+                Ok(()) => PASSED,
+                Err(Error::CertRevoked) if lists.len() == 1 => PASSED,
+                Err(Error::CertRevoked) => UNTRIED,
+                Err(_) => FAILED,
+            };
+            for list in lists {
+                list.trial.fetch_max(trial, Ordering::Relaxed);
             }
         }
         result
@@ -91,6 +121,7 @@ impl Revocation {
             if entries.len() < MAX_ADDRESSES && !entries.contains_key(address) {
                 let entry = Entry {
                     list: None,
+                    passed: i64::MIN,
                     due: Instant::now(),
                     failure: None,
                 };
@@ -109,23 +140,23 @@ impl Revocation {
 
     /// Takes a list from its address, or the reason why there is none.
     pub fn put(&self, address: &str, fetched: Result<Vec<u8>, String>) -> ListNews {
+        // Handshakes need the lock. Long lists are therefore read before it is taken, and freed afterwards.
+        let mut spare = fetched
+            .and_then(|bytes| List::parse(&bytes))
+            .map(|list| Some(Arc::new(list)));
         let mut entries = self.0.lock();
         let Some(entry) = entries.get_mut(address) else {
             return ListNews::None;
         };
         let now = Instant::now();
-        match fetched.and_then(|bytes| List::parse(&bytes)) {
+        match &mut spare {
             Ok(list) => {
                 let is_news = entry.list.is_none() || entry.failure.is_some();
                 entry.due = now + REFRESH;
                 entry.failure = None;
-                // Keep the newer list, because others may be able to change the answer.
-                if entry
-                    .list
-                    .as_ref()
-                    .is_none_or(|old| old.issued <= list.issued)
-                {
-                    entry.list = Some(list);
+                let earliest = entry.earliest();
+                if list.as_ref().is_some_and(|it| it.issued >= earliest) {
+                    std::mem::swap(&mut entry.list, list);
                 }
                 match is_news {
                     true => ListNews::InUse,
@@ -134,24 +165,41 @@ impl Revocation {
             }
             Err(reason) => {
                 entry.due = now + RETRY;
-                let is_news = entry.failure.as_ref() != Some(&reason);
+                let is_news = entry.failure.as_ref() != Some(reason);
                 entry.failure = Some(reason.clone());
                 match is_news {
-                    true => ListNews::Unusable(reason),
+                    true => ListNews::Unusable(reason.clone()),
                     false => ListNews::None,
                 }
             }
         }
     }
 
-    /// The lists that have not expired.
-    fn lists(&self, now: UnixTime) -> Vec<Arc<CertRevocationList<'static>>> {
-        let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
+    /// Returns the lists that decide about these certificates; `None` if one is missing or has expired.
+    /// An authority may have several lists. A certificate that names none can be in any.
+    fn lists(&self, chain: &[Certificate<'_>], now: UnixTime) -> Option<Vec<Arc<List>>> {
+        let now = seconds(now);
         let entries = self.0.lock();
-        let lists = entries.values().filter_map(|entry| entry.list.as_ref());
-        let valid = lists.filter(|list| list.expires > now);
-        valid.map(|list| list.parsed.clone()).collect()
+        let valid = |entry: &Entry| entry.list.clone().filter(|list| list.expires > now);
+        let own = |certificate: &Certificate<'_>| {
+            let mut addresses = certificate.revocation_lists();
+            addresses.find_map(|address| valid(entries.get(address)?))
+        };
+        let named = chain.iter().filter(|it| names_a_list(it)).map(own);
+        let mut lists: Vec<_> = named.collect::<Option<_>>()?;
+        if !chain.iter().all(names_a_list) {
+            lists.extend(entries.values().filter_map(valid));
+        }
+        Some(lists)
     }
+}
+
+fn seconds(time: UnixTime) -> i64 {
+    i64::try_from(time.as_secs()).unwrap_or(i64::MAX)
+}
+
+fn names_a_list(certificate: &Certificate<'_>) -> bool {
+    certificate.revocation_lists().next().is_some()
 }
 
 /// Whether the bytes are a list that can be used.
@@ -174,7 +222,8 @@ impl List {
             .next_update()
             .ok_or("it does not say when it expires")?;
         Ok(Self {
-            parsed: Arc::new(parsed.into()),
+            parsed: parsed.into(),
+            trial: AtomicU8::new(UNTRIED),
             issued: facts.last_update().timestamp(),
             expires: expires.timestamp(),
         })

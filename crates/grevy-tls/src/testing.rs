@@ -105,6 +105,11 @@ impl Authority {
 
     /// Issues a list of revoked certificates, in DER. It is valid until the end of `year`.
     pub fn revocation_list(&self, revoked: &[&Pair], year: i32) -> Vec<u8> {
+        self.revocation_list_of(2001, revoked, year)
+    }
+
+    /// Like [`Self::revocation_list`], for a list from the start of the year `issued`.
+    pub fn revocation_list_of(&self, issued: i32, revoked: &[&Pair], year: i32) -> Vec<u8> {
         let entry = |pair: &&Pair| RevokedCertParams {
             serial_number: SerialNumber::from(pair.serial()),
             revocation_time: date_time_ymd(2001, 1, 1),
@@ -112,7 +117,7 @@ impl Authority {
             invalidity_date: None,
         };
         let params = CertificateRevocationListParams {
-            this_update: date_time_ymd(2001, 1, 1),
+            this_update: date_time_ymd(issued, 1, 1),
             next_update: date_time_ymd(year, 12, 31),
             crl_number: SerialNumber::from(1_u64),
             issuing_distribution_point: None,

@@ -83,6 +83,43 @@ fn a_list_that_cannot_be_used_lets_nobody_in() {
 }
 
 #[test]
+fn each_certificate_is_looked_for_in_the_list_that_it_names() {
+    const OTHER: &str = "http://lists.example/other.crl";
+    let scene = Scene::new();
+    let alice = scene.authority.issue_with_list("alice", ADDRESS);
+    let bob = scene.authority.issue_with_list("bob", OTHER);
+    for (own, address, revoked) in [(&alice, ADDRESS, vec![]), (&bob, OTHER, vec![&bob])] {
+        let unknown = Some(CertificateError::UnknownRevocationStatus);
+        assert_eq!(scene.refusal(own), unknown);
+        assert_eq!(scene.server.due_lists(), [address]);
+        let list = scene.authority.revocation_list(&revoked, LATER);
+        scene.server.put_list(address, Ok(list));
+    }
+    assert_eq!(scene.refusal(&alice), None);
+    assert_eq!(scene.refusal(&bob), Some(CertificateError::Revoked));
+}
+
+#[test]
+fn a_list_keeps_older_ones_out_unless_it_is_wrong() {
+    let scene = Scene::new();
+    let [alice, bob] = ["alice", "bob"].map(|name| scene.authority.issue_with_list(name, ADDRESS));
+    let put = |by: &Authority, issued, revoked: &[&Pair]| {
+        let list = by.revocation_list_of(issued, revoked, LATER);
+        scene.server.put_list(ADDRESS, Ok(list));
+        [&alice, &bob].map(|own| scene.refusal(own).is_none())
+    };
+    scene.refusal(&alice).unwrap();
+    let (genuine, other) = (&scene.authority, &Authority::new("authority"));
+    // Nobody connects before the older list comes.
+    let newer = genuine.revocation_list_of(2010, &[&bob], LATER);
+    scene.server.put_list(ADDRESS, Ok(newer));
+    assert_eq!(put(genuine, 2005, &[]), [true, false]);
+    assert_eq!(put(other, 2100, &[]), [false, false]);
+    assert_eq!(put(genuine, 2005, &[]), [false, false]);
+    assert_eq!(put(genuine, 2010, &[&bob]), [true, false]);
+}
+
+#[test]
 fn certificates_without_a_list_are_refused() {
     let scene = Scene::new();
     let authority = &scene.authority;
