@@ -170,6 +170,12 @@ impl Search {
         });
     }
 
+    /// Takes the questions out that concern only later transactions than those taken so far.
+    pub fn take_unreached(&mut self) -> Vec<Ask> {
+        let unreached = self.seekers.split_off(self.next);
+        unreached.into_iter().map(|seeker| seeker.ask).collect()
+    }
+
     /// Ends the search, and returns the answers. Whoever needs transactions that were not taken learns
     /// that nothing is known.
     pub fn finish(self) -> Vec<Found> {
@@ -261,6 +267,16 @@ mod tests {
             found,
             expected.map(|(client, told)| (client, Some(told.into())))
         );
+    }
+
+    #[test]
+    fn a_question_that_a_search_did_not_reach_is_left_for_the_next() {
+        let asks = Vec::from([ask(1, 7, 8, "/a", 1000), ask(2, 0, 8, "/a", 1000)]);
+        let mut first = Search::new(asks, 1);
+        first.take(Zxid(1), &entry(1, &set("/a")));
+        assert_eq!(search(first.take_unreached()), [(1, Some("8#0/a".into()))]);
+        let (client, events) = (ClientId(2), None);
+        assert_eq!(first.finish(), [Found { client, events }]);
     }
 
     #[test]

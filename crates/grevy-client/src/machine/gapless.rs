@@ -28,6 +28,10 @@ pub(super) struct Heard {
     events: BTreeMap<(i32, String), usize>,
     /// Number of questions about missing events that the server has not answered.
     unanswered: usize,
+    /// The state in the answer to the last ping.
+    pinged: Zxid,
+    /// Whether an event without its transaction has come since the last reply. Such an event would come again.
+    is_vague: bool,
 }
 
 /// A watcher without gaps that has all events up to a transaction.
@@ -58,6 +62,25 @@ impl Heard {
 
     /// Notes a reply: all events up to its state came before.
     pub(super) fn reply(&mut self, zxid: Zxid) {
+        self.is_vague &= self.is_behind();
+        self.advance(zxid);
+    }
+
+    /// Notes the answer to a ping, so that a quiet session does not ask for hours of the log. The state counts
+    /// only from the next ping on, because the next server may be slightly behind.
+    pub(super) fn ping(&mut self, zxid: Zxid) {
+        if !self.is_behind() {
+            let earlier = std::mem::replace(&mut self.pinged, zxid);
+            self.advance(earlier);
+        }
+    }
+
+    /// Notes an event from a server before ZooKeeper 3.9.
+    pub(super) fn event_without_zxid(&mut self) {
+        self.is_vague = true;
+    }
+
+    fn advance(&mut self, zxid: Zxid) {
         if !self.is_behind() && zxid >= self.newest && zxid > self.until {
             self.until = zxid;
             self.events.clear();
@@ -147,7 +170,7 @@ impl<T> Session<T> {
         // The answers to several questions would not be in order. A server that is asked about the
         // future sets the watches, and knows nothing.
         let since = match parts.len() {
-            1 => self.heard.until,
+            1 if !self.heard.is_vague => self.heard.until,
             _ => FROM_NOW,
         };
         let questions: Vec<_> = parts

@@ -42,7 +42,8 @@ impl<T> Session<T> {
         let mut reader = Reader::new(bytes);
         let header = ReplyHeader::decode(&mut reader).map_err(unreadable)?;
         match header.xid {
-            Xid::PING | Xid::SET_WATCHES => {}
+            Xid::PING => self.heard.ping(header.zxid),
+            Xid::SET_WATCHES => {}
             Xid::AUTH if header.err == ErrorCode::Ok.wire() => {
                 let token = self.identities.taken();
                 let reply = token.map(|token| Action::Reply(token, Ok(Vec::new())));
@@ -70,6 +71,8 @@ impl<T> Session<T> {
         }
         if zxid > Zxid::ZERO && self.watches.has_gapless() {
             self.heard.event(zxid, kind, &path);
+        } else if fired.iter().any(|(it, _)| self.watches.is_gapless(*it)) {
+            self.heard.event_without_zxid();
         }
         // Several watches of the listener may match, but it hears of the event once.
         let mut has_listener = false;

@@ -92,7 +92,8 @@ impl Connection {
             fired,
             held: OutputBuffer::default(),
         }));
-        if since >= until {
+        // A search for such a client would only take the time of others.
+        if since >= until || !view.tree.hindsight().reaches(since) {
             let nothing = (since == until).then(Vec::new);
             self.tell_missed(nothing, view);
             return Action::None;

@@ -66,23 +66,38 @@ fn run(shared: &Shared) {
         if asks.is_empty() {
             return;
         }
-        let mut search = Search::new(asks, hash_seed);
-        let (from, until) = search.range();
         let start = Instant::now();
-        let end = start + PATIENCE;
-        let mut records = 0;
-        let visited = shared.store.visit_log(from, until, &mut |zxid, entry| {
-            search.take(zxid, entry);
-            records += 1;
-            records % MANY != 0 || Instant::now() < end
-        });
-        if let Err(error) = visited {
-            warn!("cannot read the log for missed events: {error}; clients read anew");
-        }
-        for found in search.finish() {
-            shared.node.looked_back(found);
+        let (mut first, is_late) = search(shared, Search::new(asks, hash_seed));
+        // Clients that were away for a moment do not pay for those that are far behind.
+        let unreached = is_late.then(|| first.take_unreached());
+        tell(shared, first);
+        if let Some(asks) = unreached.filter(|asks| !asks.is_empty()) {
+            tell(shared, search(shared, Search::new(asks, hash_seed)).0);
         }
         // Half of the time is for others, however often clients ask.
-        std::thread::sleep(start.elapsed().min(PATIENCE));
+        std::thread::sleep(start.elapsed().min(2 * PATIENCE));
+    }
+}
+
+/// Reads the log for a search. Also returns whether the time has run out.
+fn search(shared: &Shared, mut search: Search) -> (Search, bool) {
+    let (from, until) = search.range();
+    let end = Instant::now() + PATIENCE;
+    let (mut records, mut is_late) = (0, false);
+    let visited = shared.store.visit_log(from, until, &mut |zxid, entry| {
+        search.take(zxid, entry);
+        records += 1;
+        is_late = records % MANY == 0 && Instant::now() >= end;
+        !is_late
+    });
+    if let Err(error) = visited {
+        warn!("cannot read the log for missed events: {error}; clients read anew");
+    }
+    (search, is_late)
+}
+
+fn tell(shared: &Shared, search: Search) {
+    for found in search.finish() {
+        shared.node.looked_back(found);
     }
 }

@@ -123,6 +123,33 @@ fn positions_come_after_their_events_and_before_the_answer() {
 }
 
 #[test]
+fn a_quiet_watch_asks_from_the_ping_before_the_last_one() {
+    let (mut driver, xid) = Driver::follow(FROM_NOW);
+    driver.told(xid, 4, None);
+    for zxid in [500, 700, 900] {
+        driver.reply(Xid::PING.0, zxid, 0);
+    }
+    assert_eq!(driver.ask_again().1, Zxid(700));
+    // The server has not told the missed events yet.
+    for zxid in [950, 990] {
+        driver.reply(Xid::PING.0, zxid, 0);
+    }
+    assert_eq!(driver.ask_again().1, Zxid(700));
+}
+
+#[test]
+fn events_without_their_transaction_leave_a_gap_and_do_not_come_again() {
+    let (mut driver, xid) = Driver::follow(FROM_NOW);
+    driver.told(xid, 4, None);
+    driver.event_of(-1, "/a");
+    assert_eq!(heard(&driver.actions()), ["0 /a"]);
+    let (xid, since) = driver.ask_again();
+    assert_eq!(since, FROM_NOW);
+    assert_eq!(heard(&driver.told(xid, 9, None)), ["gap"]);
+    assert_eq!(driver.ask_again().1, Zxid(9));
+}
+
+#[test]
 fn servers_that_do_not_know_leave_a_gap() {
     for does_understand in [true, false] {
         let (mut driver, xid) = Driver::follow(Zxid(2));
