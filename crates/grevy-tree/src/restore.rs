@@ -8,6 +8,7 @@
 //! them, and the ensemble's configuration. Sessions of the past do not come back.
 
 use crate::ephemeral_type::EphemeralType;
+use crate::prepare::Changed;
 use crate::quota;
 use crate::tree::Tree;
 use crate::znode::Znode;
@@ -77,7 +78,7 @@ impl Backup {
                 present.kind() != wanted.kind()
                     || !has_same_data(path, present, &wanted)
                     || present.acl() != wanted.acl()
-                    || is_ahead(wanted.persisted().cversion, present.persisted().cversion)
+                    || has_low_counter(present, &wanted)
             }
         }
     }
@@ -85,6 +86,10 @@ impl Backup {
 
 fn is_ephemeral(znode: &Znode<'_>) -> bool {
     matches!(znode.kind(), EphemeralType::Ephemeral(_))
+}
+
+fn has_low_counter(present: &Znode<'_>, wanted: &Znode<'_>) -> bool {
+    is_ahead(wanted.persisted().cversion, present.persisted().cversion)
 }
 
 /// Whether two znodes at this path have the same data. Servers count the usage of quotas, so that
@@ -107,6 +112,7 @@ pub struct Comparison {
     pub(crate) found: BTreeSet<Box<str>>,
     /// Bytes that the restore takes at least.
     least_len: usize,
+    low_counters: Changed,
     /// The next znode to look at: first those of the tree, then those of the backup.
     cursor: (Side, u32),
 }
@@ -123,6 +129,7 @@ impl Comparison {
             token,
             found: BTreeSet::new(),
             least_len: 0,
+            low_counters: Changed::default(),
             cursor: (Side::Tree, 0),
         }
     }
@@ -130,6 +137,11 @@ impl Comparison {
     /// The number of bytes that the restore takes at least, by what was looked at so far.
     pub fn least_len(&self) -> usize {
         self.least_len
+    }
+
+    /// The znodes that have had fewer children than in the backup. The restore raises their next sequence numbers.
+    pub fn low_counters(&self) -> &Changed {
+        &self.low_counters
     }
 
     /// Looks at the next znodes, at most `count`. Returns whether more are left. The tree may change
@@ -180,6 +192,9 @@ impl Comparison {
             }
             if present.is_none_or(|present| present.acl() != wanted.acl()) {
                 self.least_len += acl_len(&wanted);
+            }
+            if present.is_some_and(|it| !is_ephemeral(it) && has_low_counter(it, &wanted)) {
+                self.low_counters.add(path);
             }
         }
         self.found.insert(path.into());

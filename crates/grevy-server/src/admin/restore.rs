@@ -3,6 +3,7 @@
 
 mod origin;
 mod upload;
+mod wish;
 
 use super::facts::Query;
 use super::reply::{self, Facts};
@@ -27,6 +28,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tracing::{info, warn};
 use upload::Loaded;
+use wish::Wish;
 
 /// Number of znodes to compare under one lock.
 const AT_ONCE: u32 = 1000;
@@ -50,37 +52,6 @@ impl From<RestoreError> for Refusal {
     }
 }
 
-/// The part of a backup that is wanted, and how.
-struct Wish {
-    /// The path of the subtree; `/` for everything.
-    top: String,
-    /// Whether only to tell what would change.
-    only_asks: bool,
-    /// Whether a backup of another ensemble is welcome.
-    is_foreign: bool,
-    /// The identities of the one who asks.
-    ids: Arc<[Id]>,
-}
-
-impl Wish {
-    fn parse(query: &Query, ids: Vec<Id>) -> Self {
-        let flag = |name| {
-            let value = query.get(name);
-            value.is_some_and(|text| text.is_empty() || text.eq_ignore_ascii_case("true"))
-        };
-        Self {
-            top: query.get("subtree").map_or("/".to_owned(), decoded),
-            only_asks: flag("dryRun"),
-            is_foreign: flag("otherEnsemble"),
-            ids: ids.into(),
-        }
-    }
-
-    fn is_whole(&self) -> bool {
-        self.top.trim_matches('/').is_empty()
-    }
-}
-
 /// Restores a backup, even if the client hangs up meanwhile.
 ///
 /// `has_tls`: whether the request came with TLS. `ids`: the identities of the client.
@@ -96,7 +67,13 @@ pub(super) async fn run(
         let text = "Restores are turned off by admin.restore.enabled";
         return reply::error(StatusCode::SERVICE_UNAVAILABLE, command, text);
     }
-    let wish = Wish::parse(&Query::parse(query), ids);
+    let wish = match Wish::parse(&Query::parse(query), ids) {
+        Ok(wish) => wish,
+        Err(why) => {
+            let text = format!("Nothing has changed: {why}");
+            return reply::error(StatusCode::BAD_REQUEST, command, text);
+        }
+    };
     if let Some(elsewhere) = elsewhere(admin, command, query, has_tls).await {
         return elsewhere;
     }
@@ -196,6 +173,8 @@ async fn restore(parts: &Arc<Parts>, wish: Wish, body: Body) -> Result<Facts, Re
 /// A restore that is decided, and proposed if it was wanted.
 struct Done {
     restored: Restored,
+    /// Znodes whose next sequence number rises.
+    counters: Changed,
     top: String,
     /// The zxid of the backup.
     of: Zxid,
@@ -220,6 +199,7 @@ impl Done {
             "data": changed(data),
             "acl": changed(acl),
             "kept": changed(kept),
+            "counters": changed(&self.counters),
             "warning": self.warning,
         });
         match facts {
@@ -271,13 +251,14 @@ fn decide(parts: &Parts, wish: &Wish, loaded: Loaded) -> Result<Done, Refusal> {
         let text = format!("Nothing has changed: the disk at {} {why}", log.display());
         return Err(Refusal(StatusCode::INSUFFICIENT_STORAGE, text));
     }
-    let now = parts.clock.now();
+    let (now, counters) = (parts.clock.now(), comparison.low_counters().clone());
     let restored = parts.driver.with_node(|node, _| {
         let tree = parts.tree.read();
         node.restore(now, &tree, &backup, comparison, wish.only_asks)
     })?;
     Ok(Done {
         restored,
+        counters,
         top: wish.top.clone(),
         of: zxid,
         warning,
@@ -332,20 +313,6 @@ fn summary(changes: &Changes) -> String {
     )
 }
 
-/// Replaces `%2F` and the like.
-fn decoded(text: &str) -> String {
-    let mut bytes = Vec::new();
-    let mut rest = text.as_bytes();
-    while let [first, after @ ..] = rest {
-        let hex = after.first_chunk::<2>().filter(|_| *first == b'%');
-        let hex = hex.and_then(|hex| std::str::from_utf8(hex).ok());
-        let byte = hex.and_then(|hex| u8::from_str_radix(hex, 16).ok());
-        bytes.push(byte.unwrap_or(*first));
-        rest = if byte.is_some() { &after[2..] } else { after };
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
-}
-
 impl Parts {
     /// Adds a line to the audit log, if there is one.
     fn audit_restore(&self, top: &str, ids: Arc<[Id]>) {
@@ -377,18 +344,5 @@ mod tests {
             why.starts_with("has 3 MiB free, and the changes need up to 23."),
             "{why}"
         );
-    }
-
-    #[test]
-    fn paths_are_decoded() {
-        for (text, expected) in [
-            ("/app", "/app"),
-            ("%2Fapp%2fx", "/app/x"),
-            ("/a%20b%", "/a b%"),
-            ("/%zz", "/%zz"),
-            ("/%C3%A4", "/ä"),
-        ] {
-            assert_eq!(decoded(text), expected);
-        }
     }
 }

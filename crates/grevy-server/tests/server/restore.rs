@@ -75,6 +75,28 @@ fn a_snapshot_brings_the_data_back() {
 }
 
 #[test]
+fn a_mistyped_dry_run_or_subtree_changes_nothing() {
+    let place = TestServer::new("restore-typo", "admin.rateLimiterIntervalInMS=0\n");
+    let mut client = Client::connect(place.address);
+    client.create("/a", b"", 0);
+    let snapshot = place.snapshot();
+    client.create("/b", b"", 0);
+    for (query, advice) in [
+        ("?dryRun=1", "dryRun must be true or false"),
+        ("?dryrun=true", "write dryRun"),
+        ("?subtree=/a&dry-run", "write dryRun"),
+        ("?subTree=/a", "write subtree"),
+        ("?path=/a", "write subtree"),
+        ("?subtree=", "subtree is empty"),
+    ] {
+        let (status, _, facts) = place.restore(query, &snapshot);
+        assert_eq!(status, 400, "{query}: {facts}");
+        assert!(facts.to_string().contains(advice), "{query}: {facts}");
+    }
+    assert_eq!(client.get("/b"), ErrorCode::Ok);
+}
+
+#[test]
 fn unusable_snapshots_change_nothing() {
     let lines = "admin.rateLimiterIntervalInMS=0\n";
     let place = TestServer::new("restore-damaged", lines);

@@ -58,12 +58,13 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Kinds of changes: the name in the answer, and the words for people.
-const KINDS: [(&str, &str); 5] = [
+const KINDS: [(&str, &str); 6] = [
     ("created", "created"),
     ("deleted", "deleted"),
     ("data", "with other data"),
     ("acl", "with another access control list"),
     ("kept", "kept, because sessions are using them"),
+    ("counters", "with a higher next sequence number"),
 ];
 
 /// Shows the changes, asks, and restores.
@@ -84,10 +85,7 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
             output::line(out, &Value::Object(changes))?;
             return Ok(Exit::Done);
         }
-        let is_needed = KINDS
-            .iter()
-            .take(4)
-            .any(|(kind, _)| count(&changes, kind) > 0);
+        let is_needed = has_other_znodes(&changes) || count(&changes, "counters") > 0;
         let mut lines = lines(&changes, "would be");
         if let Some(moment) = found.moment {
             lines.insert(0, moment);
@@ -249,7 +247,15 @@ fn lines(changes: &Map<String, Value>, mood: &str) -> Vec<String> {
         let text = format!("{count} {znodes} {mood}{words}: {}{more}", first.join(", "));
         (count > 0).then_some(text)
     };
-    KINDS.iter().filter_map(line).collect()
+    // Counters rise beside most other changes, and are then of no interest.
+    let is_told = |(kind, _): &&(&str, &str)| *kind != "counters" || !has_other_znodes(changes);
+    KINDS.iter().filter(is_told).filter_map(line).collect()
+}
+
+/// Whether znodes come, go, or get other content.
+fn has_other_znodes(changes: &Map<String, Value>) -> bool {
+    let mut kinds = KINDS.iter().take(4);
+    kinds.any(|(kind, _)| count(changes, kind) > 0)
 }
 
 /// Writes a path so that it can stand in a query.

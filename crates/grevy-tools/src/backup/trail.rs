@@ -5,10 +5,11 @@ use super::prune::Backup;
 use super::steady::SteadyReader;
 use crate::exit::{Exit, Failure};
 use crate::files::MAX_ITEM;
+use grevy_proto::path::above;
 use grevy_proto::{StatPersisted, Zxid};
 use grevy_storage::snapshot::{self, BodyParser, Item};
 use jiff::Timestamp;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fs::File;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
@@ -30,7 +31,7 @@ impl From<Failure> for Doubt {
 }
 
 /// Returns why something of the backup `older` may be lost in the `newest` one. After a restore, nothing
-/// is: somebody has chosen that state. But all kept backups have to be later than the restore. The
+/// is: somebody has chosen that state. A restore of a part of `older` does not count. All kept backups have to be later than the restore. The
 /// oldest of them was written at `since`. `next` is the backup right after `older`: later writes may hide a loss that it shows.
 pub fn doubt(
     place: &Place,
@@ -44,8 +45,16 @@ pub fn doubt(
         }));
     }
     let mut known = HashMap::new();
-    let read = each_znode(place, &older.name, &mut |znode, stat| {
-        known.insert(znode, Age::of(stat));
+    // Paths of the root's children that the newest backup has not shown yet.
+    let mut tops = HashSet::new();
+    let read = each_znode(place, &older.name, &mut |path, stat| {
+        // Tools and servers keep their own znodes there, which outlive those of the clients.
+        if !path.starts_with("/zookeeper/") {
+            known.insert(hash(path), Age::of(stat));
+        }
+        if above(path).is_empty() {
+            tops.insert(hash(path));
+        }
     });
     // It may be damaged, in a store's archive, or deleted by another process.
     if let Err(failure) = read {
@@ -55,28 +64,36 @@ pub fn doubt(
         return Ok(None);
     }
     let (mut is_akin, mut is_behind, mut is_restored) = (false, false, false);
-    each_znode(place, &newest.name, &mut |znode, stat| {
-        if let Some(before) = known.get(&znode) {
-            is_akin = true;
-            is_behind |= Age::of(stat).is_behind(before);
-        }
-        // Only a restore creates znodes that have changed several times already.
-        is_restored |= stat.version > 1
+    // Backups from between a loss and the restore have none of the restored znodes.
+    let (mut is_source, mut missing) = (false, known.len());
+    each_znode(place, &newest.name, &mut |path, stat| {
+        // A restore creates znodes that have changed several times already. Clients hardly do that.
+        let is_back = stat.version > 1
             && stat.mzxid == stat.czxid
             && stat.czxid > older.zxid
             && stat.ctime <= since.as_millisecond();
+        is_restored |= is_back;
+        let (path, age) = (hash(path), Age::of(stat));
+        if let Some(before) = known.get(&path) {
+            tops.remove(&path);
+            missing = missing.saturating_sub(1);
+            is_source |= is_back;
+            is_akin |= age.creation == before.creation;
+            is_behind |= age.is_behind(before);
+        }
     })?;
     let is_next_behind = || {
         let mut is_behind = false;
-        let read = each_znode(place, &next.name, &mut |znode, stat| {
+        let read = each_znode(place, &next.name, &mut |path, stat| {
             is_behind |= known
-                .get(&znode)
+                .get(&hash(path))
                 .is_some_and(|it| Age::of(stat).is_behind(it));
         });
         read.map(|()| is_behind)
     };
+    let is_whole = tops.is_empty() && missing <= known.len() / 10;
     let why = match (is_akin, is_behind) {
-        _ if is_restored => return Ok(None),
+        _ if is_restored && (is_whole || !is_source) => return Ok(None),
         (true, false) if next != newest && is_next_behind()? => {
             "the next backup has older states of its znodes"
         }
@@ -102,6 +119,8 @@ pub fn last_write(place: &Place, name: &str) -> Option<(Zxid, Timestamp)> {
 
 /// The numbers of a znode that never fall.
 struct Age {
+    /// Creations in two histories may have the same zxid, but not the same time, too.
+    creation: (Zxid, i64),
     zxids: [Zxid; 2],
     versions: [i32; 3],
 }
@@ -109,32 +128,35 @@ struct Age {
 impl Age {
     fn of(stat: &StatPersisted) -> Self {
         Self {
+            creation: (stat.czxid, stat.ctime),
             zxids: [stat.mzxid, stat.pzxid],
             versions: [stat.version, stat.cversion, stat.aversion],
         }
     }
 
-    /// Whether a number is lower than `before`. Versions wrap around.
+    /// Whether this is the same znode as `before`, and a number is lower. Versions wrap around.
     fn is_behind(&self, before: &Self) -> bool {
+        let mut zxids = self.zxids.iter().zip(before.zxids);
         let mut versions = self.versions.iter().zip(before.versions);
-        self.zxids
-            .iter()
-            .zip(before.zxids)
-            .any(|(now, was)| *now < was)
-            || versions.any(|(now, was)| now.wrapping_sub(was) < 0)
+        self.creation == before.creation
+            && (zxids.any(|(now, was)| *now < was)
+                || versions.any(|(now, was)| now.wrapping_sub(was) < 0))
     }
 }
 
-/// Calls `take` for each persistent znode that a client has created, with a number that stands for the
-/// znode and its creation. Creations in two histories may have the same zxid, but not the same time, too.
+/// Returns a number that stands for a path, and takes less memory.
+fn hash(path: &str) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(path)
+}
+
+/// Calls `take` for each persistent znode that a client has created.
 fn each_znode(
     place: &Place,
     name: &str,
-    take: &mut dyn FnMut(u64, &StatPersisted),
+    take: &mut dyn FnMut(&str, &StatPersisted),
 ) -> Result<(), Failure> {
     let path = place.local(name)?;
     let file = File::open(&path).map_err(|error| Failure::file(&path, "read", &error))?;
-    let hasher = BuildHasherDefault::<DefaultHasher>::default();
     let mut parser = BodyParser::new(MAX_ITEM);
     let read = snapshot::read_from(SteadyReader::new(file), &mut |chunk| {
         parser.feed(chunk, &mut |item| {
@@ -142,7 +164,7 @@ fn each_znode(
                 && stat.czxid.0 > 0
                 && stat.ephemeral_owner == 0
             {
-                take(hasher.hash_one((path, stat.czxid.0, stat.ctime)), &stat);
+                take(&path, &stat);
             }
             Ok(())
         })
@@ -248,6 +270,16 @@ mod tests {
                 .expect("it can be read");
             assert_eq!(why, None);
         }
+    }
+
+    #[test]
+    fn a_znode_of_the_tools_hides_no_loss() {
+        let scratch = Scratch::new().expect("a directory for the test");
+        let place = Place::Folder(scratch.path().to_owned());
+        let steps = [(1, 1, "+/zookeeper/may-stop"), (1, 2, "+/a"), (1, 3, "-/a")];
+        let [older, newest] = [2, 3].map(|count| backup(&place, 0, &steps[..count]));
+        let why = doubt(&place, [&older, &newest, &newest], newest.written);
+        assert!(why.expect("it can be read").is_some());
     }
 
     #[test]

@@ -49,7 +49,7 @@ pub struct Changed {
 }
 
 impl Changed {
-    fn add(&mut self, path: &str) {
+    pub(crate) fn add(&mut self, path: &str) {
         self.count += 1;
         if self.first.len() < NAMED {
             self.first

@@ -49,6 +49,43 @@ fn a_backup_is_taken_and_restored() {
 }
 
 #[test]
+fn a_restore_is_needed_if_only_sequence_numbers_are_lower() {
+    let folder = directory("backups-counters").display().to_string();
+    let (lost, port) = start("backup-counters");
+    lost.ok(&["create", "/ids"]);
+    lost.ok(&["create", "/ids/1"]);
+    lost.ok(&["rm", "/ids/1"]);
+    let file = back_up(&lost, &folder, &port);
+    let (new, port) = start("backup-counters-new");
+    new.ok(&["create", "/ids"]);
+    let restore = |how| new.ok(&["restore", &file, &port, "--other-ensemble", how]);
+    let expected = "1 znode with a higher next sequence number: /ids\n";
+    assert_eq!(restore("--dry-run"), expected);
+    restore("--yes");
+    assert!(restore("--dry-run").starts_with("nothing to restore"));
+}
+
+#[test]
+fn backups_of_lost_data_stay_after_a_restore_of_a_part() {
+    let folder = directory("backups-part").display().to_string();
+    let (lost, port) = start("backup-part");
+    lost.ok(&["create", "/kafka/topics", "--parents"]);
+    lost.ok(&["create", "/app"]);
+    for data in ["1", "2", "3"] {
+        lost.ok(&["set", "/app", data]);
+    }
+    let file = back_up(&lost, &folder, &port);
+    let (new, port) = start("backup-part-new");
+    new.ok(&["restore", &file, &port, "--subtree", "/app", "--yes"]);
+    // Programs create their topmost znodes again when they come back.
+    for path in ["/kafka", "/b", "/c"] {
+        new.ok(&["create", path]);
+        new.run(&["backup", &folder, &port, "--keep", "1"]);
+    }
+    assert!(fs::exists(&file).expect("a directory"));
+}
+
+#[test]
 fn times_in_an_unknown_zone_are_refused() {
     let backups = directory("backups-zone").display().to_string();
     for (time, expected) in [
