@@ -335,6 +335,14 @@ fn edits_need_the_setting_and_the_seen_version() {
 }
 
 #[test]
+fn an_edit_beyond_the_limit_for_requests_is_refused_clearly() {
+    let server = TestServer::new("browse-long", "grevy.pageEdits=true\njute.maxbuffer=4096\n");
+    let body = json!({ "operation": "create", "path": "/a", "dataBase64": "eHh4".repeat(1700) });
+    let (status, _, text) = server.http("POST /api/edit", "", &body.to_string());
+    assert_eq!(status, 413, "{text}");
+}
+
+#[test]
 fn changes_are_sent_as_they_happen() {
     let server = TestServer::new("browse-changes", "");
     let mut client = Client::connect(server.address);

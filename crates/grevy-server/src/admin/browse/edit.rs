@@ -39,14 +39,20 @@ pub(super) async fn change(
         return Err(Refused(StatusCode::FORBIDDEN, text.to_owned()));
     }
     // Data grows by a third in base64.
-    let limit = parts.config.limits.max_buffer as usize * 2;
-    let body = tokio::time::timeout(PATIENCE, to_bytes(body, limit)).await;
+    let limit = parts.config.limits.max_buffer as usize;
+    let body = tokio::time::timeout(PATIENCE, to_bytes(body, limit * 2)).await;
     let body = body.map_err(|_| Refused::wrong("The request did not arrive in time"))?;
-    let body = body.map_err(|_| {
+    let too_long = || {
         let text = "The data is longer than jute.maxbuffer allows";
         Refused(StatusCode::PAYLOAD_TOO_LARGE, text.to_owned())
-    })?;
+    };
+    let body = body.map_err(|_| too_long())?;
     let (path, edit) = read(&body).map_err(Refused::wrong)?;
+    if let Edit::Create { data } | Edit::Set { data, .. } = &edit
+        && path.len() + data.len() > limit
+    {
+        return Err(too_long());
+    }
     let acl = match edit {
         Edit::Create { .. } => {
             let (here, parent) = (parts.clone(), parent_of(&path).to_owned());
