@@ -2,6 +2,11 @@
 # Prepares empty data directories, for a server that runs with zookeeper.datadir.autocreate=false or
 # zookeeper.db.autocreate=false.
 
+if [ "$1" = --config ] && [ -z "$2" ]; then
+  echo "--config names no directory; name one, or leave the option out"
+  exit 1
+fi
+
 ZOOBINDIR="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
 if [ -e "$ZOOBINDIR/../libexec/zkEnv.sh" ]; then
   . "$ZOOBINDIR/../libexec/zkEnv.sh"
@@ -23,8 +28,9 @@ END
 
 MYID=""
 FORCE=""
-while [ -n "$1" ]; do
+while [ "$#" -gt 0 ]; do
   case "$1" in
+    "") ;;
     --configfile=?*) ZOOCFG="${1#*=}" ;;
     --myid=?*) MYID="${1#*=}" ;;
     --configfile | --myid)
@@ -73,6 +79,14 @@ else
   fi
 fi
 
+# The marker allows a server without data to start with an empty tree. Servers look for
+# it in the directory of the transaction log, and remove it once they have data.
+MARKER="${ZOO_DATALOGDIR:-$ZOO_DATADIR}/initialize"
+HAD_DATA=""
+if [ -d "$ZOO_DATADIR/version-2" ] && [ ! -e "$MARKER" ]; then
+  HAD_DATA=1
+fi
+
 for directory in "$ZOO_DATADIR" "$ZOO_DATALOGDIR"; do
   [ -n "$directory" ] || continue
   rm -rf "${directory:?}/myid" "${directory:?}/version-2"
@@ -86,6 +100,14 @@ else
   echo "No myid provided, be sure to specify it in $ZOO_DATADIR/myid if using non-standalone"
 fi
 
-# Creates the marker that allows a server without data to start with an empty tree. Servers look for
-# it in the directory of the transaction log.
-touch "${ZOO_DATALOGDIR:-$ZOO_DATADIR}/initialize"
+# With the marker, a member votes as if it had never acknowledged a write. A new ensemble needs the marker only with
+# db.autocreate=false.
+if [ -n "$HAD_DATA" ] && grep -Eq '^[[:space:]]*(server\.[0-9]|dynamicConfigFile)' "$ZOOCFG"; then
+  SETTINGS="$(grep -v '^[[:space:]]*[#!]' "$ZOOCFG") $SERVER_JVMFLAGS $JVMFLAGS $JAVA_TOOL_OPTIONS $JDK_JAVA_OPTIONS"
+  if ! grep -Eiq 'db\.autocreate[[:space:]=:]+false' <<< "$SETTINGS"; then
+    echo "This server had data, and will copy that of its ensemble. To have it vote as a new server, create $MARKER"
+    exit 0
+  fi
+  echo "This server had data, and will vote as a new one. If other servers keep their data, delete $MARKER"
+fi
+touch "$MARKER"

@@ -356,6 +356,12 @@ fn delete_all(client: &Client, path: &str, batch: i32) -> Result<(), CliError> {
         tree.extend(children.iter().map(|child| join(&parent, child)));
         listed += 1;
     }
+    // Nobody can delete this znode, and most others would be gone before its turn.
+    if path == "/" && tree.iter().any(|path| path == "/zookeeper/config") {
+        return Err(CliError::new(
+            "Failed to delete some node(s) in the subtree! The root cannot be deleted, so nothing was. Name one of its children.",
+        ));
+    }
     tree.reverse();
     let Some(batch) = usize::try_from(batch).ok().filter(|batch| *batch > 0) else {
         for path in &tree {

@@ -399,6 +399,27 @@ fn the_other_scripts_pass_on_what_they_are_given() {
 }
 
 #[test]
+fn an_emptied_member_does_not_count_as_new_and_empty_words_empty_nothing() {
+    let installation = Installation::new("emptied", "dataDir=DIR/data\nserver.1=a:1:2\n");
+    let run = |arguments: &[&str]| installation.run("zkServer-initialize.sh", arguments, &[]);
+    let exists = |name| Path::new(&installation.path(name)).exists();
+    run(&["--myid=1"]);
+    fs::remove_file(installation.path("data/initialize")).expect("a new member has it");
+    fs::write(installation.path("data/version-2/log.1"), "x").expect("a file for the test");
+    for wrong in [
+        ["--force", "", "--configfile=/none"],
+        ["--config", "", "--force"],
+    ] {
+        assert_eq!(run(&wrong).status.code(), Some(1), "{wrong:?}");
+        assert!(exists("data/version-2/log.1"), "{wrong:?}");
+    }
+    for arguments in [&["--force"][..], &["--force", "--myid=1"]] {
+        assert_eq!(run(arguments).status.code(), Some(0));
+        assert!(!exists("data/version-2/log.1") && !exists("data/initialize"));
+    }
+}
+
+#[test]
 fn data_directories_are_prepared() {
     let installation = Installation::new("initialize", "dataDir=DIR/data\ndataLogDir=DIR/log\n");
     let run = |arguments: &[&str]| installation.run("zkServer-initialize.sh", arguments, &[]);

@@ -42,6 +42,11 @@ impl Baseline {
         }
     }
 
+    /// The subtree that this is the record of.
+    pub(super) fn path(&self) -> &str {
+        &self.path
+    }
+
     /// Returns true if this is the record of the subtree at `path`.
     pub fn is_of(&self, path: &str) -> bool {
         self.path == path

@@ -150,8 +150,9 @@ pub fn difference(
         }
         !now.is_ephemeral
     });
-    let is_empty = wanted.data.values().all(Option::is_none) && wanted.data.len() == 1;
-    let extra = there.keys().filter(|path| *path != top).count();
+    let is_empty = wanted.data.values().all(Option::is_none);
+    let is_extra = |path: &&String| !wanted.data.contains_key(*path);
+    let extra = there.keys().filter(is_extra).count();
     if scope.delete && is_empty && extra > 0 {
         // The folder was not mounted, not checked out, or is the wrong one.
         return Err(Failure::new(
@@ -162,6 +163,9 @@ pub fn difference(
                 local.display()
             ),
         ));
+    }
+    if scope.delete && extra > 0 && local.is_dir() {
+        local::refuse_wider(local, top, extra)?;
     }
     let mut found = Difference {
         above: match there.contains_key(top) {

@@ -2,6 +2,7 @@
 
 use super::baseline::{self, Baseline};
 use crate::exit::{Exit, Failure, parent};
+use crate::files::filter::is_at_or_below;
 use crate::input;
 use crate::znodes::connection::join;
 use grevy_cli::path;
@@ -135,6 +136,22 @@ pub fn read(local: &Path, top: &str, all: bool) -> Result<Local, Failure> {
         eprintln!("grevy: skipped {}; {hint}", list(&left_out));
     }
     Ok(found)
+}
+
+/// Fails if `config get` wrote the folder for a znode below `top`. The `extra` znodes then belong to others.
+pub(super) fn refuse_wider(folder: &Path, top: &str, extra: usize) -> Result<(), Failure> {
+    let baseline = Baseline::read(&files_of(folder)?)?;
+    let own = baseline.as_ref().map(Baseline::path);
+    let Some(own) = own.filter(|own| *own != top && is_at_or_below(top, own)) else {
+        return Ok(());
+    };
+    let text = format!(
+        "{} has the files of {own}, and --delete would delete {extra} znodes below {top}; check the \
+         path, or delete the file {} if that is meant",
+        folder.display(),
+        baseline::NAME
+    );
+    Err(Failure::new(Exit::Conflict, text))
 }
 
 /// Returns the folder that has the files of `folder`: another one if `folder` is a mounted ConfigMap.

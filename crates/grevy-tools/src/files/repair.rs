@@ -18,6 +18,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Seek, SeekFrom, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 /// Options of `grevy repair`.
 #[derive(Debug, Args)]
@@ -63,6 +64,7 @@ struct Plan {
 
 /// Finds the damage, asks for confirmation, and repairs the log.
 pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> {
+    let changed = last_change(arguments)?;
     let mut reader = LogReader::open(&RealDisk, &arguments.file)?;
     let plan = plan(&mut reader, out)?;
     if plan
@@ -89,9 +91,32 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
     if !arguments.yes && !prompt::confirm("Make these repairs?")? {
         return Ok(Exit::Finding);
     }
+    if last_change(arguments)? != changed {
+        return Err(Failure::usage(format!(
+            "{} has changed meanwhile, so nothing was repaired; stop the server, and run this again",
+            arguments.file.display()
+        )));
+    }
     let repaired = apply(arguments, &plan)?;
     writeln!(out, "wrote {}", repaired.display())?;
     Ok(Exit::Done)
+}
+
+/// Returns when a log has last changed that is to be repaired in place. Fails if a server uses the log, because the cut
+/// would remove all that the server appends.
+fn last_change(arguments: &Arguments) -> Result<Option<SystemTime>, Failure> {
+    let log = fs::canonicalize(&arguments.file).ok();
+    let Some(log) = log.filter(|_| arguments.in_place && !arguments.dry_run) else {
+        return Ok(None);
+    };
+    let dir = log.parent().unwrap_or(&log);
+    if matches!(RealDisk.holder(dir), Ok(Some(_))) {
+        return Err(Failure::usage(format!(
+            "a server is using {}; stop the server before you repair its log in place",
+            dir.display()
+        )));
+    }
+    Ok(fs::metadata(&log).and_then(|it| it.modified()).ok())
 }
 
 fn plan(reader: &mut LogReader, out: &mut dyn Write) -> Result<Plan, Failure> {

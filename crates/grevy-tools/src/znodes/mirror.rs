@@ -14,6 +14,7 @@ use crate::interrupt;
 use crate::output;
 use crate::progress::Progress;
 use clap::Args;
+use grevy_cli::address::ConnectString;
 use grevy_client::blocking::Client;
 use grevy_client::{Acl, Answer, ErrorCode, SessionId, Stat};
 use serde_json::json;
@@ -113,23 +114,45 @@ fn refuse_overlap(
     to: &str,
 ) -> Result<(), Failure> {
     let from = &arguments.from;
-    let why = if from == to {
+    let roots = [&arguments.target.session.server, &arguments.to_server].map(|it| root_of(it));
+    let (original, copy) = (moved(from, "/", &roots[0])?, moved(to, "/", &roots[1])?);
+    let why = if original == copy {
         return Ok(());
-    } else if is_at_or_below(from, to) {
+    } else if is_at_or_below(&original, &copy) {
         "would be copied into itself"
-    } else if is_at_or_below(to, from) && arguments.delete {
+    } else if is_at_or_below(&copy, &original) && arguments.delete {
         "would be deleted, because the copy contains it and --delete was given"
     } else {
         return Ok(());
     };
-    let original = source.exists(from).wait().at(from)?;
-    if original.is_some() && original == destination.exists(from).wait().at(from)? {
+    // Both sessions can see the deeper one of these paths.
+    let shared = std::cmp::max_by_key(&original, &roots[1], |path| path.len());
+    let look = |client: &Client, root| {
+        let path = moved(shared, root, "/")?;
+        client.exists(&path).wait().at(&path)
+    };
+    if let (Some(here), Some(there)) = (look(source, &roots[0])?, look(destination, &roots[1])?)
+        && is_same_znode(&here, &there)
+    {
         return Err(Failure::usage(format!(
             "--server and --to-server are the same ensemble, and {from} {why}; choose another \
-             destination than {to}"
+             destination than {copy}"
         )));
     }
     Ok(())
+}
+
+/// Returns the path that a session with these servers sees as its root.
+fn root_of(servers: &str) -> String {
+    let chroot = ConnectString::parse(servers).ok().map(|it| it.chroot);
+    chroot
+        .filter(|it| !it.is_empty())
+        .unwrap_or_else(|| "/".to_owned())
+}
+
+/// A znode may change between two looks. Only the root has the same creation in all ensembles.
+fn is_same_znode(a: &Stat, b: &Stat) -> bool {
+    a == b || a.czxid.0 > 0 && (a.czxid, a.ctime) == (b.czxid, b.ctime)
 }
 
 fn mirror(

@@ -283,6 +283,25 @@ fn missing_parents_are_part_of_what_is_shown() {
 }
 
 #[test]
+fn a_folder_of_empty_folders_or_of_a_deeper_znode_deletes_nothing() {
+    let server = TestServer::new("config-wider");
+    server.ok(&["create", "/prod/app/a", "x", "--parents"]);
+    let folder = server.directory.join("local");
+    let local = folder.to_str().unwrap();
+    let refusal = |path| {
+        let (code, _, err) = server.run(&["config", "apply", path, local, "--delete"]);
+        assert_eq!(code, 4, "{err}");
+        err
+    };
+    fs::create_dir_all(folder.join("sub")).unwrap();
+    assert!(refusal("/prod/app").contains("has no files"));
+    fs::remove_dir(folder.join("sub")).unwrap();
+    server.ok(&["config", "get", "/prod/app", local]);
+    assert!(refusal("/prod").contains("has the files of /prod/app"));
+    assert_eq!(server.ok(&["get", "/prod/app/a"]), "x");
+}
+
+#[test]
 fn an_empty_folder_deletes_nothing() {
     let server = TestServer::new("config-empty");
     server.ok(&["create", "/app/a", "x", "--parents"]);

@@ -48,6 +48,16 @@ fn flip(file: &Path, at: usize) {
 }
 
 #[test]
+fn the_log_of_a_running_server_is_not_repaired_in_place() {
+    let server = TestServer::new("repair-running");
+    server.ok(&["create", "/a", "hello"]);
+    let log = server.data().join("version-2/log.1");
+    let (code, _, err) = run(&["repair", text(&log), "--yes", "--in-place"]);
+    assert!(code == 2 && err.contains("stop the server"), "{err}");
+    assert_eq!(run(&["repair", text(&log), "--dry-run"]).0, 0);
+}
+
+#[test]
 fn logs_are_shown_and_filtered() {
     let data = used("log");
     let log = data.join("version-2/log.1");

@@ -25,6 +25,41 @@ fn dry_runs_fail_as_the_real_commands_do() {
 }
 
 #[test]
+fn a_chroot_hides_no_mirror_into_the_original() {
+    let server = TestServer::new("mistakes-chroot");
+    server.ok(&["create", "/app/a/b", "x", "--parents"]);
+    server.ok(&["create", "/other"]);
+    let mirror = |to: &str| {
+        let [from, to] = ["/app", to].map(|root| format!("{}{root}", server.address));
+        let arguments = ["mirror", "/", "--delete", "-s", &from, "--to-server", &to];
+        crate::test_server::finish(crate::test_server::grevy(&arguments))
+    };
+    for (to, expected) in [("/", "would be deleted"), ("/app/a", "into itself")] {
+        let (code, _, err) = mirror(to);
+        assert!(code == 2 && err.contains(expected), "{to}: {err}");
+    }
+    assert_eq!(mirror("/other").0, 0);
+    assert_eq!(server.ok(&["get", "/other/a/b"]), "x");
+}
+
+#[test]
+fn deleteall_of_the_root_deletes_nothing() {
+    let server = TestServer::new("mistakes-deleteall");
+    server.ok(&["create", "/a/b/c", "x", "--parents"]);
+    let arguments = [
+        "zkcli",
+        "-server",
+        &server.address,
+        "deleteall",
+        "/",
+        "-b",
+        "1",
+    ];
+    let (code, ..) = crate::test_server::finish(crate::test_server::grevy(&arguments));
+    assert_eq!((code, server.ok(&["get", "/a/b/c"]).as_str()), (1, "x"));
+}
+
+#[test]
 fn an_original_is_not_mirrored_into_itself() {
     let server = TestServer::new("mistakes-mirror");
     server.ok(&["create", "/a/b", "x", "--parents"]);
