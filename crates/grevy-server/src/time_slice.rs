@@ -2,7 +2,7 @@
 //!
 //! A thread that wakes up has to wait while another one uses up its time slice. Each such wait takes some milliseconds,
 //! and a request meets several. From Linux 6.12 on, a thread with a shorter slice goes first. Its share of the processor
-//! stays the same, so no privilege is needed. On two busy cores, this takes a third or more off the p99 of gets beside
+//! stays the same, so no privilege is needed. On two busy cores, this takes about 30 % off the p99 of gets beside
 //! large requests.
 
 use std::sync::LazyLock;
