@@ -83,8 +83,8 @@ fi
 # it in the directory of the transaction log, and remove it once they have data.
 MARKER="${ZOO_DATALOGDIR:-$ZOO_DATADIR}/initialize"
 HAD_DATA=""
-if [ -d "$ZOO_DATADIR/version-2" ] && [ ! -e "$MARKER" ]; then
-  HAD_DATA=1
+if [ -d "$ZOO_DATADIR/version-2" ] || [ -d "${ZOO_DATALOGDIR:-$ZOO_DATADIR}/version-2" ]; then
+  [ -e "$MARKER" ] || HAD_DATA=1
 fi
 
 for directory in "$ZOO_DATADIR" "$ZOO_DATALOGDIR"; do

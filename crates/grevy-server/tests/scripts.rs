@@ -420,6 +420,16 @@ fn an_emptied_member_does_not_count_as_new_and_empty_words_empty_nothing() {
 }
 
 #[test]
+fn a_member_with_only_its_logs_left_does_not_count_as_new() {
+    let configuration = "dataDir=DIR/data\ndataLogDir=DIR/log\nserver.1=a:1:2\n";
+    let installation = Installation::new("logs-left", configuration);
+    fs::create_dir_all(installation.path("log/version-2")).expect("a directory for the test");
+    let output = installation.run("zkServer-initialize.sh", &["--force", "--myid=1"], &[]);
+    assert_eq!(output.status.code(), Some(0));
+    assert!(!Path::new(&installation.path("log/initialize")).exists());
+}
+
+#[test]
 fn data_directories_are_prepared() {
     let installation = Installation::new("initialize", "dataDir=DIR/data\ndataLogDir=DIR/log\n");
     let run = |arguments: &[&str]| installation.run("zkServer-initialize.sh", arguments, &[]);
