@@ -290,6 +290,12 @@ impl Connection {
         self.unanswered.submitted()
     }
 
+    /// The time at which the oldest unanswered request was accepted, if that is a write.
+    #[inline]
+    pub fn awaited_write(&self) -> Option<Time> {
+        self.unanswered.first_write()
+    }
+
     /// Bytes of the requests that the node has, and of the identities that other servers get with them.
     /// Reads do not count: they may wait until the client reads.
     pub fn bytes_under_way(&self) -> usize {

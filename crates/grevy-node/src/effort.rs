@@ -179,7 +179,7 @@ pub(crate) fn weight_of_logins(op: OpCode, record: &[u8], ids: &[Id]) -> usize {
 
 /// Returns the effort for an entry of the log if that takes long, and otherwise 0.
 #[inline]
-pub(crate) fn of_long_entry(entry: &[u8]) -> usize {
+pub fn of_long_entry(entry: &[u8]) -> usize {
     if entry.len() * BARE_PATH < LONG {
         return 0;
     }

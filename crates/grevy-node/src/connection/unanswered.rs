@@ -130,6 +130,15 @@ impl Unanswered {
         matches!(self.requests.front(), Some(Request::Read { .. }))
     }
 
+    /// The time at which the oldest request came, if that is a write.
+    #[inline]
+    pub(super) fn first_write(&self) -> Option<Time> {
+        match self.requests.front()? {
+            Request::Submitted(request) if request.op.is_change() => Some(request.received),
+            _ => None,
+        }
+    }
+
     /// Whether the leader is being confirmed for reads that come at `now`, behind all others.
     pub(super) fn confirms(&self, now: Time) -> bool {
         self.confirms_from == Some(now)

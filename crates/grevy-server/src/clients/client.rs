@@ -94,6 +94,8 @@ pub struct Wire {
     has_place: bool,
     /// Number of further writes that need not join that line, because an earlier one has just got room in either line.
     turn: u8,
+    /// Whether its writes under way are from a turn that it has got in the intake's line.
+    is_busy: bool,
     /// When its next request, a long write, first needed a [pass](crate::clients::uploads).
     upload_since: Option<Time>,
     /// Bytes that are reserved for its next answer, which has waited for room.
@@ -133,6 +135,7 @@ impl Wire {
             in_throng: 0,
             has_place: false,
             turn: 0,
+            is_busy: false,
             upload_since: None,
             room: 0,
             parked: false,
@@ -174,10 +177,13 @@ impl Wire {
             intake.end(&mut self.under_way);
         } else {
             let bytes = self.weigh_under_way(intake);
-            intake.count(&mut self.under_way, bytes);
             let writes = self.conn.writes_under_way();
             if writes == 0 {
-                self.turn = 0;
+                (self.turn, self.is_busy) = (0, false);
+            }
+            match self.is_busy {
+                true => intake.count_busy(&mut self.under_way, bytes),
+                false => intake.count(&mut self.under_way, bytes),
             }
             if Intake::is_light(bytes) {
                 light = writes + usize::from(self.turn);

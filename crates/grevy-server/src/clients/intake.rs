@@ -4,12 +4,14 @@
 //! A server counts as lost if the queue to it grows too long. When clients send more than the ensemble gets done,
 //! those with much under way therefore wait in line. Clients with a few light writes never wait in this line, but in
 //! [another](super::throng) if they are very many. While a follower
-//! lags behind, all busy clients join the line, which moves only [slowly](super::trickle).
+//! lags behind, all busy clients join the line, which moves only [slowly](super::trickle). The limit
+//! [shrinks](super::room) while writes wait long behind each other.
 //!
 //! All bytes here are [weighted](grevy_node::effort::weight) by the time that they take. Only smaller requests overtake
 //! those in line. A connection that is let in has room reserved for one request.
 
 use super::fair_line::FairLine;
+use super::room::{Room, Trip};
 use super::throng::Throng;
 use super::trickle::Trickle;
 use grevy_node::{ClientId, Time};
@@ -38,6 +40,9 @@ const SLOWEST: usize = 16;
 #[derive(Debug, Default)]
 pub struct Intake {
     bytes: AtomicUsize,
+    /// Bytes by which the limit is below [`LIMIT`] at present.
+    cut: AtomicUsize,
+    room: Mutex<Room>,
     /// Connections that wait, each with the bytes of its next request and the time when it is due.
     line: Mutex<FairLine<(ClientId, usize, Time)>>,
     /// Length of the line.
@@ -60,6 +65,7 @@ pub struct Intake {
 impl Intake {
     /// Notes how long a sync of the log took. A single slow one changes nothing.
     pub fn synced(&self, took: Duration) {
+        self.room.lock().note_sync(took);
         let slowness = (took.div_duration_f32(SLOW_SYNC) as usize).min(SLOWEST);
         // Only the log's thread writes these, and spares the others' caches.
         let before = self.last_sync.load(Ordering::Relaxed);
@@ -68,6 +74,31 @@ impl Intake {
             self.slowness.store(slowness.min(before), Ordering::Relaxed);
             self.throng.allow(slowness.min(before));
         }
+    }
+
+    /// Adapts the limit to the time that a write has taken. `used` returns the server's processor time so far.
+    pub(crate) fn answered(&self, trip: Trip, used: impl FnOnce() -> Duration) {
+        let mut room = self.room.lock();
+        room.note(trip, used);
+        self.publish(&room);
+    }
+
+    fn publish(&self, room: &Room) {
+        let cut = (LIMIT as f32 * (1.0 - room.share())) as usize;
+        // Spares the caches of the other threads.
+        if cut != self.cut.load(Ordering::Relaxed) {
+            self.cut.store(cut, Ordering::SeqCst);
+        }
+    }
+
+    /// Notes that a long request has come, for which writes will wait.
+    pub(crate) fn long_request(&self, now: Time) {
+        self.room.lock().note_long(now);
+    }
+
+    /// Bytes under way from which on busy connections wait at present.
+    fn limit(&self) -> usize {
+        LIMIT - self.cut.load(Ordering::SeqCst)
     }
 
     /// Notes whether the ensemble waits for a follower at this time.
@@ -85,7 +116,7 @@ impl Intake {
 
     /// Whether no further busy connection may go on without joining the line.
     fn is_full(&self) -> bool {
-        self.bytes() >= LIMIT || self.is_slowed()
+        self.bytes() >= self.limit() || self.is_slowed()
     }
 
     /// Returns the bytes to count for writes with this weight: fewer on a slow disk, but at least their own `bytes`.
@@ -103,6 +134,11 @@ impl Intake {
         self.bytes.load(Ordering::SeqCst)
     }
 
+    /// Whether no busy connection has writes under way or waits.
+    pub(super) fn is_unused(&self) -> bool {
+        self.bytes() == 0 && self.waiting() == 0 && self.throng.waiting() == 0
+    }
+
     /// Number of connections that wait in line.
     pub fn waiting(&self) -> usize {
         self.waiting.load(Ordering::SeqCst)
@@ -110,7 +146,16 @@ impl Intake {
 
     /// Updates the bytes that a connection has under way. `counted`: the number that was counted last.
     pub fn count(&self, counted: &mut usize, bytes: usize) {
-        let bytes = if Self::is_light(bytes) { 0 } else { bytes };
+        self.update(counted, if Self::is_light(bytes) { 0 } else { bytes });
+    }
+
+    /// Like [`Intake::count`], for a connection that has come out of the line. Its few bytes count, too: many such
+    /// connections together would exceed the limit by far.
+    pub(super) fn count_busy(&self, counted: &mut usize, bytes: usize) {
+        self.update(counted, if bytes < STEP { 0 } else { bytes });
+    }
+
+    fn update(&self, counted: &mut usize, bytes: usize) {
         if bytes.abs_diff(*counted) >= STEP {
             let difference = bytes.wrapping_sub(*counted);
             self.bytes.fetch_add(difference, Ordering::SeqCst);
@@ -128,7 +173,7 @@ impl Intake {
     }
 
     /// Forgets the bytes of ended connections whose writes are applied. `is_idle`: no write at all is
-    /// under way. Only the leader knows what is decided, so other servers forget too early.
+    /// under way, so the whole limit holds again. Only the leader knows what is decided, so other servers forget too early.
     pub fn applied(&self, decided: Zxid, applied: Zxid, is_idle: bool) {
         let mut ended = self.ended.lock();
         while let Some((last, bytes)) = ended.front_mut() {
@@ -144,6 +189,12 @@ impl Intake {
             .take_while(|(last, _)| last.is_none())
         {
             *last = Some(decided);
+        }
+        drop(ended);
+        if is_idle && self.limit() < LIMIT && self.is_unused() {
+            let mut room = self.room.lock();
+            room.refill();
+            self.publish(&room);
         }
     }
 
@@ -201,12 +252,13 @@ impl Intake {
     /// each.
     pub fn let_in(&self) -> Vec<(ClientId, usize)> {
         let mut next = Vec::new();
-        if self.waiting() == 0 || self.bytes() >= LIMIT {
+        if self.waiting() == 0 || self.bytes() >= self.limit() {
             return next;
         }
         let mut line = self.line.lock();
         let mut trickle = self.trickle.lock();
-        while self.bytes() < LIMIT
+        // Each connection goes on with a whole turn.
+        while self.bytes() + next.len() * SMALL < self.limit()
             && trickle.has_room()
             && let Some((id, bytes, due)) = line.pop()
         {
@@ -246,6 +298,64 @@ mod tests {
         intake.give_back(half);
         assert_eq!((intake.bytes(), intake.let_in()), (0, vec![]));
         assert!(!intake.wait(ClientId(4), LIMIT), "there is room by now");
+    }
+
+    /// Returns an intake whose writes have just waited behind a long queue, with a quarter of the limit.
+    fn shrunk() -> Intake {
+        let intake = Intake::default();
+        for round in 0..2 {
+            let trip = Trip {
+                accepted: Time(round * 50_000),
+                answered: Time((round + 1) * 50_000),
+                epoch: grevy_proto::Epoch(1),
+                is_alone: false,
+            };
+            intake.answered(trip, || trip.answered - Time(0));
+        }
+        intake
+    }
+
+    #[test]
+    fn slow_writes_lower_the_limit_for_busy_connections_only() {
+        let intake = shrunk();
+        intake.reserve(LIMIT / 4 - 1);
+        assert!(!intake.is_full_for(SMALL + 1));
+        intake.reserve(1);
+        assert!(intake.is_full_for(SMALL + 1) && !intake.is_full_for(SMALL));
+    }
+
+    #[test]
+    fn the_whole_limit_returns_when_no_write_is_under_way_or_has_room() {
+        let intake = shrunk();
+        let limit_after = |is_idle| {
+            intake.applied(Zxid(1), Zxid(1), is_idle);
+            intake.limit()
+        };
+        assert_eq!(limit_after(false), LIMIT / 4);
+        intake.reserve(1);
+        assert_eq!(limit_after(true), LIMIT / 4);
+        intake.give_back(1);
+        assert_eq!(limit_after(true), LIMIT);
+    }
+
+    #[test]
+    fn no_more_connections_are_let_in_than_have_room_for_their_turns() {
+        let intake = shrunk();
+        intake.reserve(LIMIT);
+        assert!((0..100).all(|id| intake.wait(ClientId(id), 1)));
+        intake.give_back(LIMIT);
+        let mut counts = vec![0; intake.let_in().len()];
+        assert_eq!(counts.len(), LIMIT / 4 / SMALL);
+        for counted in &mut counts {
+            intake.give_back(1);
+            intake.count_busy(counted, SMALL);
+        }
+        assert_eq!(intake.let_in(), []);
+        for counted in &mut counts {
+            intake.count_busy(counted, STEP / 2);
+            intake.count(counted, 0);
+        }
+        assert_eq!(intake.bytes(), 0);
     }
 
     #[test]

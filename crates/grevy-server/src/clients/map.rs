@@ -4,6 +4,7 @@ use crate::audit::AuditLog;
 use crate::clients::client::Client;
 use crate::clients::dispatch::Dispatch;
 use crate::clients::intake::Intake;
+use crate::clients::room::Trip;
 use crate::load::Load;
 use crate::stats::{Batch, Sent, Stats};
 use grevy_node::auth::ip_id;
@@ -11,6 +12,7 @@ use grevy_node::{ClientId, Clients, Connection, Time};
 use grevy_proto::Id;
 use hashbrown::HashMap;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
+use rustix::time::{ClockId, clock_gettime};
 use std::cell::{Cell, RefCell};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -208,6 +210,8 @@ pub struct ClientAccess<'a> {
     notified: RefCell<Vec<Arc<Client>>>,
     /// The first pause at which these connections were not handed over.
     collecting: Cell<Option<Instant>>,
+    /// The last write that was answered.
+    last_write: Cell<Option<Trip>>,
 }
 
 impl<'a> ClientAccess<'a> {
@@ -228,6 +232,7 @@ impl<'a> ClientAccess<'a> {
             replied: RefCell::default(),
             notified: RefCell::default(),
             collecting: Cell::new(None),
+            last_write: Cell::new(None),
         }
     }
 
@@ -254,6 +259,15 @@ impl<'a> ClientAccess<'a> {
     /// Adds the output so far to the server's counters.
     pub(crate) fn count(&self) {
         self.stats.count_sent(Batch::Applied, self.uncounted.take());
+    }
+
+    /// Tells the intake how long the last write of a client took, because transactions were applied.
+    pub(crate) fn time_writes(&self) {
+        if let Some(trip) = self.last_write.take() {
+            let used = || clock_gettime(ClockId::ProcessCPUTime).try_into();
+            let intake = &self.clients.intake;
+            intake.answered(trip, || used().unwrap_or_default());
+        }
     }
 
     /// Sends the output so far or hands it over: replies before events.
@@ -301,6 +315,7 @@ impl<'a> ClientAccess<'a> {
         let before = *wire.conn.stats();
         let output_before = wire.conn.buffer().len();
         let expected_before = wire.conn.bytes_expected();
+        let awaited = wire.conn.awaited_write();
         wire.conn.lend_notebook(self.load.lend());
         let result = f(&mut wire.conn);
         let notebook = wire.conn.take_notebook();
@@ -313,6 +328,16 @@ impl<'a> ClientAccess<'a> {
         let is_open = wire.conn.closing().is_none();
         let is_idle = !wire.has_output() && is_open;
         let has_replies = wire.conn.stats().replies > before.replies;
+        if has_replies && let Some(accepted) = awaited {
+            let (stats, intake) = (wire.conn.stats(), &self.clients.intake);
+            let is_only = wire.conn.writes_under_way() == 0 && before.last_response <= accepted;
+            self.last_write.set(Some(Trip {
+                accepted,
+                answered: stats.last_response,
+                epoch: stats.last_zxid.epoch(),
+                is_alone: is_only && intake.is_unused(),
+            }));
+        }
         let sent = Sent::between(&before, wire.conn.stats(), output);
         if !self.uncounted.borrow_mut().join(sent) {
             self.stats

@@ -16,6 +16,7 @@ pub mod map;
 pub mod parting;
 pub mod port;
 pub mod refusals;
+mod room;
 mod rush;
 pub mod shared;
 mod throng;

@@ -7,6 +7,7 @@ use crate::clients::map::ClientAccess;
 use crate::peers::quorum::Link;
 use crate::storage::log_queue::LogItem;
 use crate::tree_lock::Applying;
+use grevy_node::effort;
 use grevy_node::noted::Noted;
 use grevy_node::{
     CloseReason, Exclusive, Node, Now, Output, Part, PeerOutput, Service, Shell, Tally,
@@ -126,6 +127,10 @@ impl Shell for Call<'_> {
                 .metrics
                 .count(&self.before, node.tally(), leads, now.wall_ms);
         }
+        // Refusals without a transaction are quicker than any write.
+        if node.tally().applied != self.before.applied {
+            self.clients.time_writes();
+        }
         let is_idle = node.outstanding() == 0;
         let intake = &driver.clients.intake;
         intake.applied(node.decided(), node.applied(), is_idle);
@@ -165,6 +170,10 @@ impl Call<'_> {
         if !traffic.entries.is_empty() {
             let entries = traffic.entries.iter().map(|it| (it.zxid, &*it.bytes));
             watch.appended(&self.node, entries, self.now, metrics);
+            let mut entries = traffic.entries.iter();
+            if entries.any(|entry| effort::of_long_entry(&entry.bytes) > 0) {
+                driver.clients.intake.long_request(self.now.time);
+            }
             metrics.log_entries.add(traffic.entries.len() as u64);
             driver.log.append(traffic.entries);
             driver.last_commit.proposed();

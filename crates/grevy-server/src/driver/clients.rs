@@ -33,6 +33,7 @@ impl Requests for Driver {
     }
 
     fn do_apart(&self, work: Work, is_write: bool) {
+        self.clients.intake.long_request(self.clock.time());
         self.long_requests.push(work, is_write);
     }
 }

@@ -95,6 +95,8 @@ impl Client {
             wire.turn = left;
             return false;
         }
+        // Writes that never wait for the intake must not keep it full.
+        wire.is_busy = false;
         let throng = &self.shared.clients.intake.throng;
         if !throng.is_full_for(wire.conn.writes_under_way() + 1) {
             return false;
@@ -130,6 +132,7 @@ impl Client {
         if !self.is_in_line.swap(false, Ordering::AcqRel) {
             let intake = &self.shared.clients.intake;
             wire.turn = throng::TURN - 1;
+            wire.is_busy = !had_place;
             intake.give_back(bytes);
             if had_place {
                 intake.throng.give_back();

@@ -1,0 +1,279 @@
+//! Adapts the room of the [intake](super::intake) to the time that writes take.
+//!
+//! A fixed room cannot suit all ensembles. Each write waits behind the rooms of all servers, which takes long on busy
+//! processors. Yet far servers and slow disks need much under way. The room therefore shrinks while writes take longer than
+//! an aim, and grows again while they are quicker. The aim allows for the time that a write takes without any queue.
+
+use grevy_node::Time;
+use grevy_proto::Epoch;
+use std::time::Duration;
+
+/// The smallest share of the full room.
+const LEAST: f32 = 1.0 / 16.0;
+/// The most by which the room grows in one round.
+const LARGEST_STEP: f32 = 1.5;
+/// The aim for the time of a write, if disk and network are quick.
+const AIM: Duration = Duration::from_millis(12);
+/// The aim is at least this multiple of a sync, and of a write without a queue. Under load, a write also waits for the
+/// sync before its own.
+const TIMES_OWN: u32 = 3;
+/// The room shrinks only while the server uses more than this part of a processor. Otherwise, writes wait for the network or
+/// for a disk, and a smaller room would only waste that time.
+const BUSY: f32 = 0.3;
+/// Shortest time over which the use of processors is measured.
+const MEASURED: Duration = Duration::from_millis(20);
+/// Busy writers get a full room through in this time, whatever the aim.
+const SLOWEST: Duration = Duration::from_millis(500);
+/// Time after a long request in which the room only grows. Writes wait for such a request, however few they are.
+const AFTER_LONG: Duration = Duration::from_millis(250);
+
+/// The way of one write through the server.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Trip {
+    pub accepted: Time,
+    pub answered: Time,
+    /// The epoch of the leader that has committed the write.
+    pub epoch: Epoch,
+    /// Whether the write has had no other one of its client and no busy writer of this server beside it.
+    pub is_alone: bool,
+}
+
+/// The share of the full room that busy writers get.
+#[derive(Debug)]
+pub(super) struct Room {
+    share: f32,
+    /// The start of the present round. Only later writes show the effect of the present share.
+    since: Time,
+    /// Writes that were accepted before this time may have waited for a long request.
+    calm_from: Time,
+    aim: Aim,
+    usage: Usage,
+}
+
+impl Default for Room {
+    fn default() -> Self {
+        Self {
+            share: 1.0,
+            since: Time(0),
+            calm_from: Time(0),
+            aim: Aim::default(),
+            usage: Usage::default(),
+        }
+    }
+}
+
+impl Room {
+    pub fn share(&self) -> f32 {
+        self.share
+    }
+
+    /// Makes the room full again, because the load has ended.
+    pub fn refill(&mut self) {
+        self.share = 1.0;
+    }
+
+    /// Notes that a long request has come, at this server or from the leader.
+    pub fn note_long(&mut self, now: Time) {
+        self.calm_from = now + AFTER_LONG;
+    }
+
+    /// Notes the time of a sync of this server's log.
+    pub fn note_sync(&mut self, took: Duration) {
+        self.aim.syncs = [self.aim.syncs[1], took];
+    }
+
+    /// Notes an answered write, and takes a step if a round is over. `used` returns the server's processor time so far.
+    pub fn note(&mut self, trip: Trip, used: impl FnOnce() -> Duration) {
+        let took = (trip.answered - trip.accepted).max(Duration::from_micros(1));
+        self.aim.note(took, trip.is_alone.then_some(trip.epoch));
+        if trip.accepted < self.since {
+            return;
+        }
+        self.since = trip.answered;
+        let busy = self.usage.measure(trip.answered, used);
+        let for_aim = self.aim.time().div_duration_f32(took);
+        let for_rate = took.div_duration_f32(SLOWEST) / self.share;
+        let for_work = if busy < BUSY { BUSY / busy } else { 0.0 };
+        // The root damps the steps, because all servers take theirs at the same time.
+        let step = for_aim.max(for_rate).max(for_work).sqrt();
+        let step = match trip.accepted < self.calm_from {
+            true => LARGEST_STEP,
+            false => step.clamp(0.5, LARGEST_STEP),
+        };
+        self.share = (self.share * step).clamp(LEAST, 1.0);
+    }
+}
+
+/// The facts from which the aim for the time of a write follows.
+#[derive(Debug, Default)]
+struct Aim {
+    /// The times of the last two syncs. A single slow one changes nothing.
+    syncs: [Duration; 2],
+    /// The time of the quickest write since the first lone one of an epoch. Each leader may be at another distance.
+    own: Duration,
+    epoch: Option<Epoch>,
+}
+
+impl Aim {
+    fn time(&self) -> Duration {
+        let own = self.own.max(self.syncs[0].min(self.syncs[1]));
+        AIM.max(own * TIMES_OWN)
+    }
+
+    /// Notes the time of a write. `lone`: its epoch, if the write was alone.
+    fn note(&mut self, took: Duration, lone: Option<Epoch>) {
+        if lone.is_some() && lone != self.epoch {
+            (self.own, self.epoch) = (took, lone);
+        }
+        self.own = self.own.min(took);
+    }
+}
+
+/// The server's use of processors.
+#[derive(Debug, Default)]
+struct Usage {
+    /// The end of the last measurement, and the processor time until then.
+    last: (Time, Duration),
+    /// The number of processors that were busy in that measurement.
+    busy: f32,
+}
+
+impl Usage {
+    /// Returns the number of processors that were busy lately. Seldom calls `used`, which asks the system.
+    fn measure(&mut self, now: Time, used: impl FnOnce() -> Duration) -> f32 {
+        let (since, before) = self.last;
+        if now - since >= MEASURED {
+            self.last = (now, used());
+            let used = self.last.1.saturating_sub(before);
+            self.busy = used.div_duration_f32(now - since);
+        }
+        self.busy
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A server whose busy writers always fill their room.
+    #[derive(Default)]
+    struct Server {
+        room: Room,
+        now: Time,
+        epoch: u32,
+        /// Processor time so far.
+        used: Duration,
+        /// Whether the processors have nothing but the writes to do.
+        only_writes: bool,
+    }
+
+    impl Server {
+        /// Returns a server that has answered a quick write.
+        fn near() -> Self {
+            let mut server = Self::default();
+            server.run(1, 0.5, 0.0);
+            server
+        }
+
+        /// Answers one write after another, which each take `own` ms, and `full` ms more behind a full room. Returns the
+        /// time of the last one in ms.
+        fn run(&mut self, rounds: usize, own: f32, full: f32) -> f32 {
+            let mut took = 0.0;
+            for _ in 0..rounds {
+                took = own + full * self.room.share;
+                let accepted = self.now;
+                self.now = accepted + Duration::from_secs_f32(took / 1000.0);
+                let busy = if self.only_writes { took - own } else { took };
+                self.used += Duration::from_secs_f32(busy / 1000.0);
+                self.answer(accepted, full == 0.0);
+            }
+            took
+        }
+
+        fn answer(&mut self, accepted: Time, is_alone: bool) -> f32 {
+            let trip = Trip {
+                accepted,
+                answered: self.now,
+                epoch: Epoch(self.epoch),
+                is_alone,
+            };
+            self.room.note(trip, || self.used);
+            self.room.share
+        }
+    }
+
+    #[test]
+    fn a_long_queue_shrinks_to_the_aim_and_the_room_returns_afterwards() {
+        let mut server = Server::near();
+        let took = server.run(10, 0.5, 100.0);
+        assert!((11.0..13.0).contains(&took), "{took}");
+        server.run(6, 0.5, 0.0);
+        assert_eq!(server.room.share, 1.0);
+    }
+
+    #[test]
+    fn a_server_that_begins_under_load_takes_no_queue_for_distance() {
+        let took = Server::default().run(10, 0.5, 100.0);
+        assert!(took < 13.0, "{took}");
+    }
+
+    #[test]
+    fn a_short_queue_leaves_the_full_room() {
+        let mut server = Server::near();
+        server.run(100, 0.5, 10.0);
+        assert_eq!(server.room.share, 1.0);
+    }
+
+    #[test]
+    fn a_new_leader_that_is_far_away_leaves_the_full_room() {
+        let mut server = Server::near();
+        server.epoch += 1;
+        server.run(1, 50.0, 0.0);
+        server.run(10, 50.0, 90.0);
+        assert_eq!(server.room.share, 1.0);
+    }
+
+    #[test]
+    fn a_slow_disk_of_this_server_leaves_the_full_room() {
+        let mut server = Server::near();
+        for _ in 0..2 {
+            server.room.note_sync(Duration::from_millis(7));
+        }
+        server.run(10, 14.0, 6.0);
+        assert_eq!(server.room.share, 1.0);
+    }
+
+    #[test]
+    fn waits_for_long_requests_leave_the_full_room() {
+        let mut server = Server::near();
+        for _ in 0..20 {
+            server.room.note_long(server.now);
+            server.run(2, 50.0, 10.0);
+        }
+        assert_eq!(server.room.share, 1.0);
+    }
+
+    #[test]
+    fn a_quorum_that_moves_away_leaves_the_full_room_to_a_server_that_only_waits() {
+        let mut server = Server::near();
+        server.only_writes = true;
+        server.run(100, 50.0, 15.0);
+        assert_eq!(server.room.share, 1.0);
+    }
+
+    #[test]
+    fn a_quorum_that_moves_away_leaves_a_least_rate_to_a_server_that_is_busy_with_reads() {
+        let mut server = Server::near();
+        let took = server.run(30, 50.0, 15.0);
+        let rooms_per_second = server.room.share * 1000.0 / took;
+        assert!((1.9..2.1).contains(&rooms_per_second), "{rooms_per_second}");
+    }
+
+    #[test]
+    fn writes_from_before_a_step_cause_no_further_one() {
+        let mut server = Server::near();
+        (server.now, server.used) = (Time(101_000), Duration::from_millis(100));
+        let shares = [(); 2].map(|()| server.answer(Time(1000), false));
+        assert_eq!(shares, [0.5, 0.5]);
+    }
+}
