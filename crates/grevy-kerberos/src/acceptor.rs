@@ -57,6 +57,15 @@ pub trait Host: fmt::Debug + Send + Sync {
     ///
     /// If the login was there before, or if there are too many to remember.
     fn remember(&self, mark: Mark, now: Time) -> Result<(), Refusal>;
+
+    /// Like [`Host::remember`], for a host that gives each client a share of its memory.
+    ///
+    /// # Errors
+    ///
+    /// If the login was there before, or if the client has too many.
+    fn remember_of(&self, _client: &Principal, mark: Mark, now: Time) -> Result<(), Refusal> {
+        self.remember(mark, now)
+    }
 }
 
 /// A service's keys and settings.
@@ -181,7 +190,7 @@ impl Acceptor {
         };
         if !is_mutual {
             let hash: [u8; 32] = Sha256::digest(&login.authenticator.cipher).into();
-            host.remember(core::array::from_fn(|at| hash[at]), now)?;
+            host.remember_of(&client, core::array::from_fn(|at| hash[at]), now)?;
             let context = context(clients_key, false, proof.sequence);
             return Ok(self.offer(Box::new(Agreed { client, context })));
         }

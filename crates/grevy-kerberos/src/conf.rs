@@ -2,7 +2,7 @@
 
 use crate::encryption::Encryption;
 use alloc::borrow::ToOwned;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
@@ -30,6 +30,8 @@ pub struct Conf {
     pub cache: Option<String>,
     realms: BTreeMap<String, Vec<Kdc>>,
     domains: BTreeMap<String, String>,
+    /// Names of the settings in `libdefaults` that a file has had.
+    seen: BTreeSet<String>,
 }
 
 impl Default for Conf {
@@ -43,6 +45,7 @@ impl Default for Conf {
             cache: None,
             realms: BTreeMap::new(),
             domains: BTreeMap::new(),
+            seen: BTreeSet::new(),
         }
     }
 }
@@ -123,8 +126,20 @@ impl Conf {
     /// As [`parse`](Self::parse).
     pub fn add<'a>(&mut self, text: &'a str) -> Result<Vec<Include<'a>>, ConfError> {
         let mut includes = Vec::new();
+        self.add_including(text, &mut |_, include| includes.push(include))?;
+        Ok(includes)
+    }
+
+    /// Adds the settings of a further file. Calls `include` where a file or folder is included.
+    pub(crate) fn add_including<'a>(
+        &mut self,
+        text: &'a str,
+        include: &mut dyn FnMut(&mut Self, Include<'a>),
+    ) -> Result<(), ConfError> {
         let mut section = "";
         let mut path: Vec<&str> = Vec::new();
+        // The name of the last setting, if its value may be a { on the next line.
+        let mut unfinished = None;
         for (at, line) in text.lines().enumerate() {
             let error = |problem| ConfError {
                 line: at + 1,
@@ -134,6 +149,7 @@ impl Conf {
             if line.is_empty() || line.starts_with(['#', ';']) {
                 continue;
             }
+            let opened = unfinished.take().filter(|_| line == "{");
             if let Some(name) = line.strip_prefix('[') {
                 let name = name.split_once(']');
                 section = name.ok_or_else(|| error("a section needs ]"))?.0.trim();
@@ -144,11 +160,12 @@ impl Conf {
                 path.pop().ok_or_else(|| error("} without {"))?;
                 continue;
             }
-            if let Some(include) = Include::read(line) {
-                includes.push(include);
+            if let Some(further) = Include::read(line) {
+                include(self, further);
                 continue;
             }
-            let Some((name, value)) = line.split_once('=') else {
+            let setting = opened.map(|name| (name, line));
+            let Some((name, value)) = setting.or(line.split_once('=')) else {
                 // Such as "module FILE", which is for MIT's own programs.
                 match section.is_empty() {
                     true => continue,
@@ -163,13 +180,17 @@ impl Conf {
                 path.push(name);
                 continue;
             }
+            if value.is_empty() {
+                unfinished = Some(name);
+                continue;
+            }
             let value = value.trim_matches('"');
             self.set(section, &path, name, value).map_err(error)?;
         }
-        Ok(includes)
+        Ok(())
     }
 
-    /// Sets a value. If a setting has two, the first counts.
+    /// Sets a value. If a setting has two, the first counts. A number that cannot be read leaves the default, as in Java.
     fn set(
         &mut self,
         section: &str,
@@ -178,31 +199,27 @@ impl Conf {
         value: &str,
     ) -> Result<(), &'static str> {
         let text = || Some(value.to_owned());
-        let first = |place: &mut Option<String>| {
-            if place.is_none() {
-                *place = text();
-            }
-        };
         match (section, path, name) {
-            ("libdefaults", [], "default_realm") => first(&mut self.default_realm),
-            ("libdefaults", [], "default_keytab_name") => first(&mut self.keytab),
-            ("libdefaults", [], "default_ccache_name") => first(&mut self.cache),
+            ("libdefaults", [], _) if !self.seen.insert(name.to_owned()) => {}
+            ("libdefaults", [], "default_realm") => self.default_realm = text(),
+            ("libdefaults", [], "default_keytab_name") => self.keytab = text(),
+            ("libdefaults", [], "default_ccache_name") => self.cache = text(),
             ("libdefaults", [], "permitted_enctypes") => {
                 self.permitted = Encryption::list(value);
                 if self.permitted.is_empty() {
                     return Err("permitted_enctypes has only types that are too weak; add aes");
                 }
             }
-            ("libdefaults", [], "clockskew") => {
-                self.skew = period(value).ok_or("clockskew needs a number of seconds")?;
-            }
+            ("libdefaults", [], "clockskew") => self.skew = period(value).unwrap_or(self.skew),
             ("libdefaults", [], "udp_preference_limit") => {
-                let limit = value.parse();
-                self.udp_limit = limit.map_err(|_| "udp_preference_limit needs a number")?;
+                self.udp_limit = value.parse().unwrap_or(self.udp_limit);
             }
             ("realms", [realm], "kdc") => {
                 let kdcs = self.realms.entry((*realm).to_owned()).or_default();
-                for address in value.split_whitespace() {
+                let words = value.split_whitespace();
+                let addresses = words.take_while(|word| !word.starts_with('#'));
+                // Proxies over HTTPS are for MIT's own programs.
+                for address in addresses.filter(|address| !address.contains("://")) {
                     kdcs.push(kdc(address).ok_or("kdc needs a host, such as kdc.example.com:88")?);
                 }
             }
@@ -345,6 +362,19 @@ module /usr/lib/krb5/plugins/x.so
         ] {
             assert_eq!(conf.realm_of(host), expected, "{host}");
         }
+    }
+
+    #[test]
+    fn files_that_java_reads_are_read() {
+        let text = "[libdefaults]\nclockskew = 60 # strict\nudp_preference_limit = 1 # tcp\n\
+                    permitted_enctypes = 18 17\npermitted_enctypes = rc4-hmac\n\
+                    [realms]\nEX =\n{\nkdc = https://proxy/KdcProxy\nkdc = a # first\n}";
+        let (conf, default) = (Conf::parse(text).unwrap(), Conf::default());
+        assert_eq!(conf.skew, default.skew);
+        assert_eq!(conf.udp_limit, default.udp_limit);
+        let expected = [Encryption::Aes256Sha1, Encryption::Aes128Sha1];
+        assert_eq!(conf.permitted, expected);
+        assert_eq!(conf.kdcs("EX"), [kdc("a").unwrap()]);
     }
 
     #[test]

@@ -62,7 +62,7 @@ impl Encryption {
         }
     }
 
-    /// Reads a list from `krb5.conf`, whose names are separated by blanks or commas. Passes over
+    /// Reads a list from `krb5.conf`, whose names or numbers are separated by blanks or commas. Passes over
     /// types that this crate does not have.
     pub fn list(text: &str) -> Vec<Self> {
         let mut found = Vec::new();
@@ -85,7 +85,7 @@ impl Encryption {
                 }
                 "aes128-sha2" | "aes128-cts-hmac-sha256-128" => add(&[Self::Aes128Sha2]),
                 "aes256-sha2" | "aes256-cts-hmac-sha384-192" => add(&[Self::Aes256Sha2]),
-                _ => {}
+                other => add(other.parse().ok().and_then(Self::from_number).as_slice()),
             }
         }
         found

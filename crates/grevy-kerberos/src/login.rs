@@ -32,10 +32,7 @@ impl LoginOptions {
     pub fn read<'a>(option: impl Fn(&str) -> Option<&'a str>) -> Result<Self, &'static str> {
         let is_on = |name| option(name).is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let file = |name| match option(name) {
-            Some(value) if !value.is_empty() => {
-                let value = value.strip_prefix("FILE:").unwrap_or(value);
-                FileLocation::Named(value.to_owned())
-            }
+            Some(value) if !value.is_empty() => FileLocation::Named(without_type(value).to_owned()),
             _ => FileLocation::Usual,
         };
         let options = Self {
@@ -51,6 +48,14 @@ impl LoginOptions {
             }
             _ => Ok(options),
         }
+    }
+}
+
+/// Removes `FILE:` or `file:` from the start of a file's name.
+pub(crate) fn without_type(name: &str) -> &str {
+    match name.split_once(':') {
+        Some((kind, path)) if kind.eq_ignore_ascii_case("file") => path,
+        _ => name,
     }
 }
 
@@ -90,5 +95,11 @@ mod tests {
         ];
         assert_eq!(read(&options), Ok(expected));
         assert!(read(&[("keyTab", "/etc/zk.keytab")]).is_err());
+    }
+
+    #[test]
+    fn the_type_before_a_name_is_removed_in_any_case() {
+        let names = ["FILE:/a", "file:/a", "/a:b"].map(without_type);
+        assert_eq!(names, ["/a", "/a", "/a:b"]);
     }
 }

@@ -220,7 +220,8 @@ impl Rule {
         if let Some((expression, after)) =
             rest.strip_prefix('(').and_then(|rest| rest.split_once(')'))
         {
-            condition = Some(regex(&format!("^(?:{expression})$"), expression)?);
+            let whole = format!("^(?:{})$", unquote(expression));
+            condition = Some(regex(&whole, expression)?);
             rest = after;
         }
         let mut change = None;
@@ -229,12 +230,13 @@ impl Rule {
             let (to, after) = after.split_once('/').ok_or_else(wrong)?;
             rest = after.strip_prefix('g').unwrap_or(after);
             change = Some(Change {
-                from: regex(from, from)?,
+                from: regex(&unquote(from), from)?,
                 to: to.to_owned(),
                 is_global: rest.len() < after.len(),
             });
         }
-        if !rest.is_empty() && !rest.starts_with(char::is_whitespace) {
+        let is_rule = rest.starts_with("RULE:") || rest.starts_with("DEFAULT");
+        if !rest.is_empty() && !rest.starts_with(char::is_whitespace) && !is_rule {
             return Err(wrong());
         }
         let rule = Self::Format {
@@ -262,6 +264,25 @@ fn pieces(format: &str, parts: usize) -> Result<Vec<Piece>, RuleError> {
         pieces.extend([Piece::Part(number), Piece::Text(after.to_owned())]);
     }
     Ok(pieces)
+}
+
+/// Escapes the text between Java's `\Q` and `\E`, which the library does not know.
+fn unquote(mut expression: &str) -> String {
+    let mut plain = String::new();
+    while let Some((before, after)) = expression.split_once('\\') {
+        plain.push_str(before);
+        if let Some(quoted) = after.strip_prefix('Q') {
+            let (quoted, rest) = quoted.split_once("\\E").unwrap_or((quoted, ""));
+            plain.push_str(&regex::escape(quoted));
+            expression = rest;
+        } else {
+            let mut rest = after.chars();
+            plain.push('\\');
+            plain.extend(rest.next());
+            expression = rest.as_str();
+        }
+    }
+    plain + expression
 }
 
 /// `shown`: the expression as the operator wrote it.
@@ -351,6 +372,9 @@ mod tests {
             ("RULE:[1:$1]s/a/b/", "anna@EX", Some("bnna@EX")),
             ("RULE:[1:$1]s/a/b/g", "anna@EX", Some("bnnb@EX")),
             ("RULE:[1:$1]s/(.)n*/$1\\$/", "anna@EX", Some("a$a@EX")),
+            ("RULE:[1:$1](x)s/a/b/DEFAULT", "anna@EX", Some("anna@EX")),
+            ("RULE:[1:$1](\\Qa.\\E.)s/\\Q.//", "a.b@EX", Some("ab@EX")),
+            ("RULE:[1:$1](\\Qa.\\E.)", "axb@EX", None),
             // The result must be a plain name.
             ("RULE:[1:$1@$0]", "bob@EX", None),
             ("RULE:[1:$1]s/bob//", "bob@EX", None),

@@ -3,7 +3,7 @@
 
 use crate::config::Kerberos;
 use grevy_kerberos::system::{self, FileError, read_keytab};
-use grevy_kerberos::{Host, Mark, Refusal, Replays, Service, Time};
+use grevy_kerberos::{Host, Mark, Principal, Refusal, Replays, Service, Time};
 use parking_lot::{Mutex, RwLock};
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
@@ -33,6 +33,11 @@ struct Looked {
 }
 
 impl Gate {
+    /// The time for which a login is remembered. A client's clock may be early, and at the next try late.
+    fn period(&self) -> Duration {
+        self.service.read().skew * 2
+    }
+
     /// Begins with keys that were read.
     pub fn new(settings: &Kerberos) -> Self {
         let gate = Self {
@@ -113,9 +118,13 @@ impl Host for Gate {
     }
 
     fn remember(&self, mark: Mark, now: Time) -> Result<(), Refusal> {
-        // A client's clock may be early, and at the next try late.
-        let period = self.service.read().skew * 2;
+        let period = self.period();
         self.replays.lock().remember(mark, now, period)
+    }
+
+    fn remember_of(&self, client: &Principal, mark: Mark, now: Time) -> Result<(), Refusal> {
+        let period = self.period();
+        self.replays.lock().remember_of(client, mark, now, period)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::conf::{Conf, Include};
 use crate::keytab::Keytab;
-use crate::login::FileLocation;
+use crate::login::{FileLocation, without_type};
 use alloc::borrow::ToOwned;
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -75,32 +75,50 @@ pub fn read_conf(
     read: &dyn Fn(&Path) -> io::Result<Option<Vec<u8>>>,
 ) -> Result<Option<Conf>, FileError> {
     let mut conf = Conf::default();
-    let mut files = Vec::from([path.to_owned()]);
-    let mut at = 0;
-    while let Some(path) = files.get(at).cloned() {
-        let bytes = read(&path).map_err(|error| FileError::io(&path, &error))?;
-        let Some(bytes) = bytes else {
-            match at {
-                0 => return Ok(None),
-                _ => return Err(FileError::new(&path, "the file is missing")),
-            }
+    let mut files = ConfFiles { read, count: 0 };
+    Ok(files.add(path, &mut conf)?.then_some(conf))
+}
+
+/// Reads the files of one configuration.
+struct ConfFiles<'a> {
+    read: &'a dyn Fn(&Path) -> io::Result<Option<Vec<u8>>>,
+    count: usize,
+}
+
+impl ConfFiles<'_> {
+    /// Adds a file's settings, and those of included files in their place. Returns whether the file exists.
+    fn add(&mut self, path: &Path, conf: &mut Conf) -> Result<bool, FileError> {
+        let Some(bytes) = (self.read)(path).map_err(|error| FileError::io(path, &error))? else {
+            return Ok(false);
         };
+        self.count += 1;
+        if self.count > MAX_INCLUDES || bytes.len() > MAX_LEN {
+            return Err(FileError::new(path, "too much is included"));
+        }
         let text = String::from_utf8_lossy(&bytes);
-        let includes = conf
-            .add(&text)
-            .map_err(|error| FileError::new(&path, error))?;
-        for include in includes {
-            match include {
-                Include::File(file) => files.push(file.into()),
-                Include::Folder(folder) => files.extend(files_in(Path::new(folder))),
+        let mut included = Ok(());
+        let added = conf.add_including(&text, &mut |conf, include| {
+            if included.is_ok() {
+                included = self.include(include, conf);
+            }
+        });
+        included?;
+        added.map_err(|error| FileError::new(path, error))?;
+        Ok(true)
+    }
+
+    fn include(&mut self, include: Include<'_>, conf: &mut Conf) -> Result<(), FileError> {
+        let paths = match include {
+            Include::File(file) => Vec::from([file.into()]),
+            Include::Folder(folder) => files_in(Path::new(folder)),
+        };
+        for path in paths {
+            if !self.add(&path, conf)? {
+                return Err(FileError::new(&path, "the file is missing"));
             }
         }
-        if files.len() > MAX_INCLUDES || bytes.len() > MAX_LEN {
-            return Err(FileError::new(&path, "too much is included"));
-        }
-        at += 1;
+        Ok(())
     }
-    Ok(Some(conf))
 }
 
 /// The files whose names MIT Kerberos accepts, in the order of their names.
@@ -126,7 +144,7 @@ fn files_in(folder: &Path) -> Vec<PathBuf> {
 pub fn keytab_path(place: &FileLocation, conf: &Conf) -> PathBuf {
     match (place, &conf.keytab) {
         (FileLocation::Named(path), _) => path.into(),
-        (FileLocation::Usual, Some(path)) => path.strip_prefix("FILE:").unwrap_or(path).into(),
+        (FileLocation::Usual, Some(path)) => without_type(path).into(),
         (FileLocation::Usual, None) => {
             Path::new(&variable("HOME").unwrap_or_default()).join("krb5.keytab")
         }
@@ -164,5 +182,39 @@ pub fn cache_path(place: &FileLocation, conf: &Conf) -> Result<PathBuf, FileErro
             Err(FileError::new(Path::new(&name), why))
         }
         _ => Ok(name.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(main: &str) -> Result<Option<Conf>, FileError> {
+        read_conf(Path::new("/main"), &|path| {
+            Ok(match path.to_str() {
+                Some("/main") => Some(main.into()),
+                Some("/more") => Some(b"[libdefaults]\ndefault_realm = MORE".into()),
+                _ => None,
+            })
+        })
+    }
+
+    #[test]
+    fn included_settings_count_where_their_file_is_named() {
+        let own = "[libdefaults]\ndefault_realm = MAIN\n";
+        for (text, expected) in [
+            (format!("include /more\n{own}"), "MORE"),
+            (format!("{own}include /more"), "MAIN"),
+        ] {
+            let conf = read(&text).unwrap().unwrap();
+            assert_eq!(conf.default_realm.as_deref(), Some(expected));
+        }
+    }
+
+    #[test]
+    fn missing_and_endless_includes_are_refused() {
+        let errors = ["include /gone", "include /main"].map(|text| read(text).unwrap_err());
+        let expected = ["/gone: the file is missing", "/main: too much is included"];
+        assert_eq!(errors.map(|error| error.to_string()), expected);
     }
 }

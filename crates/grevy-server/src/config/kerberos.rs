@@ -31,8 +31,8 @@ pub struct Kerberos {
 #[derive(Debug)]
 pub(super) struct KerberosSettings {
     conf: Option<String>,
-    /// A realm with its KDCs, instead of those in the file.
-    realm: Option<(String, String)>,
+    /// A realm and its KDCs, instead of those in the file.
+    realm: (Option<String>, Option<String>),
     needs_conf: bool,
     rules: String,
     keeps_host: bool,
@@ -41,15 +41,9 @@ pub(super) struct KerberosSettings {
 
 impl KerberosSettings {
     pub fn read(reader: &mut Reader<'_>) -> Self {
-        let (realm, kdcs) = (reader.filled(REALM), reader.filled(KDC));
-        match (&realm, &kdcs) {
-            (Some(_), None) => reader.error(REALM, format!("needs {KDC}, too")),
-            (None, Some(_)) => reader.error(KDC, format!("needs {REALM}, too")),
-            _ => {}
-        }
         Self {
             conf: reader.filled(CONF),
-            realm: realm.zip(kdcs),
+            realm: (reader.filled(REALM), reader.filled(KDC)),
             needs_conf: reader.flag("requireKerberosConfig"),
             rules: reader.text(RULES).unwrap_or_default(),
             keeps_host: !reader.flag("kerberos.removeHostFromPrincipal"),
@@ -61,10 +55,11 @@ impl KerberosSettings {
     pub fn conf(&self, reader: &mut Reader<'_>, files: &dyn Files) -> Option<Conf> {
         let path = conf_path(self.conf.as_deref());
         let found = read_conf(&path, &|path| files.read(path));
+        let may_be_missing = self.conf.is_none() || self.realm.0.is_some();
         let mut conf = match found {
             Ok(Some(conf)) => conf,
             // Java, too, goes on with its defaults.
-            Ok(None) if self.conf.is_none() && !self.needs_conf => Conf::default(),
+            Ok(None) if may_be_missing && !self.needs_conf => Conf::default(),
             Ok(None) => {
                 reader.error(CONF, format!("{}: the file is missing", path.display()));
                 return None;
@@ -74,8 +69,11 @@ impl KerberosSettings {
                 return None;
             }
         };
-        if let Some((realm, kdcs)) = &self.realm {
-            conf.overrule(realm, kdcs);
+        match &self.realm {
+            (Some(realm), Some(kdcs)) => conf.overrule(realm, kdcs),
+            (Some(_), None) => reader.error(REALM, format!("needs {KDC}, too")),
+            (None, Some(_)) => reader.error(KDC, format!("needs {REALM}, too")),
+            (None, None) => {}
         }
         Some(conf)
     }

@@ -155,9 +155,9 @@ impl<'a> Reader<'a> {
             .collect()
     }
 
-    /// The value of a Java property that is no setting.
-    pub fn foreign_property(&self, name: &str) -> Option<String> {
-        self.settings.foreign_property(name)
+    /// The value of a Java property.
+    pub fn property(&self, name: &str) -> Option<String> {
+        self.settings.property(name)
     }
 
     /// Reads settings with `read`. Their errors are only warnings unless the settings are `used`.

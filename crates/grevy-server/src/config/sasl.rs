@@ -60,7 +60,7 @@ impl JaasFile {
         let problem = match files.read(&path) {
             Ok(Some(bytes)) => {
                 let text = properties::decode(&bytes);
-                match Jaas::parse(&text, &|name| reader.foreign_property(name)) {
+                match Jaas::parse(&text, &|name| reader.property(name)) {
                     Ok(content) => return Some(Self { path, content }),
                     Err(error) => error.to_string(),
                 }

@@ -27,8 +27,8 @@ pub(super) struct Settings {
     single: BTreeMap<&'static str, Setting>,
     /// Members of families, by the family's name and the member's: `("server.N", "1")`.
     members: BTreeMap<(&'static str, String), Setting>,
-    /// `-D` arguments that are no settings. A JAAS file may refer to them.
-    foreign: BTreeMap<String, String>,
+    /// All `-D` arguments. A JAAS file may refer to them.
+    properties: BTreeMap<String, String>,
 }
 
 /// The key or the member of a family for which a name stands.
@@ -90,6 +90,7 @@ impl Settings {
     pub fn add_arguments(&mut self, arguments: &Arguments, report: &mut Report) {
         let mut foreign = arguments.java.clone();
         for (name, value) in &arguments.properties {
+            self.properties.insert(name.clone(), value.clone());
             let origin = Origin::Argument(format!("-D{name}"));
             match meaning(name).filter(|meaning| !is_of_another_program(meaning, name)) {
                 Some(meaning) => match overlooked(&meaning, name, value) {
@@ -99,10 +100,7 @@ impl Settings {
                 None if name.starts_with("zookeeper.") => {
                     report.warn(&origin, "", unknown_in_file(name));
                 }
-                None => {
-                    self.foreign.insert(name.clone(), value.clone());
-                    foreign.push(format!("-D{name}"));
-                }
+                None => foreign.push(format!("-D{name}")),
             }
         }
         if !foreign.is_empty() {
@@ -140,10 +138,9 @@ impl Settings {
         self.single.get(name)
     }
 
-    /// The value of a Java property that is no setting: from a `-D` argument, or one that every JVM
-    /// has.
-    pub fn foreign_property(&self, name: &str) -> Option<String> {
-        let given = self.foreign.get(name).cloned();
+    /// The value of a Java property: from a `-D` argument, or one that every JVM has.
+    pub fn property(&self, name: &str) -> Option<String> {
+        let given = self.properties.get(name).cloned();
         given.or_else(|| user::java_property(name))
     }
 

@@ -18,7 +18,7 @@ keys! {
     "java.security.krb5.conf" Bare, Path, Derived("`/etc/krb5.conf`"), Supported, "Configuration of Kerberos";
     "java.security.krb5.realm" Bare, Text, Unset, Supported, "Default realm and its KDCs (separated by colons), instead of those in that file";
     "java.security.krb5.kdc" Bare, Text, Unset, Supported, "Default realm and its KDCs (separated by colons), instead of those in that file";
-    "requireKerberosConfig" Property, Flag, Value("false"), Supported, "Refuses to start without that file";
+    "requireKerberosConfig" Property, Flag, Value("false"), Supported, "Refuses to start without that file, if Kerberos is used";
     "security.auth_to_local" Property, Text, Value("DEFAULT"), Supported, "Rules from Kerberos principals to names";
     "kerberos.removeHostFromPrincipal" Property, Flag, Value("false"), Supported, "Removes the host or the realm from the names of Kerberos users";
     "kerberos.removeRealmFromPrincipal" Property, Flag, Value("false"), Supported, "Removes the host or the realm from the names of Kerberos users";

@@ -265,6 +265,28 @@ fn kerberos_uses_the_keytab_in_the_jaas_file() {
 }
 
 #[test]
+fn realm_and_kdc_as_arguments_replace_a_missing_file_and_fill_the_jaas_file() {
+    let jaas = "Server { com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true \
+                keyTab=\"${zookeeper.keytab}\" principal=\"zookeeper/zk1@${java.security.krb5.realm}\"; };";
+    let keys = keytab('\x11');
+    let arguments = [
+        "-Djava.security.auth.login.config=/jaas",
+        "-Djava.security.krb5.conf=/missing",
+        "-Djava.security.krb5.realm=EX",
+        "-Djava.security.krb5.kdc=kdc",
+        "-Dzookeeper.keytab=/zk.keytab",
+    ];
+    let files = [("/jaas", jaas), ("/zk.keytab", &*keys)];
+    let loaded = load_with(&format!("{STANDALONE}{PROVIDER}"), &files, &arguments);
+    assert!(loaded.expect("good").config.access.logins.is_some());
+}
+
+#[test]
+fn a_realm_without_a_kdc_does_not_matter_without_kerberos() {
+    assert!(load_with(STANDALONE, &[], &["-Djava.security.krb5.realm=EX"]).is_ok());
+}
+
+#[test]
 fn unusable_kerberos_settings_are_refused() {
     let rc4 = keytab('\x17');
     let rc4 = [("/zk.keytab", &*rc4)];
