@@ -126,6 +126,14 @@ impl PeerTls {
         if !is_in_ensemble {
             return None;
         }
+        if tls.settings.key_store.is_none() && !dials {
+            reader.warn(
+                cause,
+                "has no effect without a certificate for this server; name the file with its key in \
+                 ssl.quorum.keyStore.location, or write client.portUnification if clients are meant",
+            );
+            return None;
+        }
         if tls.settings.key_store.is_none() {
             reader.error(
                 cause,

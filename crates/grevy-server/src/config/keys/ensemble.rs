@@ -4,8 +4,8 @@ use super::{Kind::*, Preset::*, Support::*, *};
 
 keys! {
     "server.N" Cfg, Text, Unset, InEnsemble, "A member: `host:quorumPort:electionPort[:participant|observer][;[clientHost:]clientPort]`; [several addresses](ensembles.md#several-addresses-for-each-server) joined by `|`";
-    "group.N" Cfg, Text, Unset, InEnsemble, "Hierarchical quorums: ids of a group joined by `:`, and the weight of a server";
-    "weight.N" Cfg, count(0), Value("1"), InEnsemble, "Hierarchical quorums: ids of a group joined by `:`, and the weight of a server";
+    "group.N" Cfg, Text, Unset, InEnsemble, "Hierarchical quorums: ids of a group joined by `:`, and the weight of a server. Unlike in ZooKeeper, each id needs a `server.N` line, and an observer in a group needs the weight 0";
+    "weight.N" Cfg, count(0), Value("1"), InEnsemble, "Hierarchical quorums: ids of a group joined by `:`, and the weight of a server. Unlike in ZooKeeper, each id needs a `server.N` line, and an observer in a group needs the weight 0";
     "initLimit" Cfg, int(Unit::Ticks, INT_MIN), Unset, InEnsemble, "Time to connect to a leader and catch up; required. A snapshot may take longer while it makes progress";
     "syncLimit" Cfg, int(Unit::Ticks, INT_MIN), Unset, InEnsemble, "Time for which a server may be silent; required";
     "connectToLearnerMasterLimit" Cfg, int(Unit::Ticks, INT_MIN), Value("0"), InEnsemble, "Longest time to connect to the leader; 0: `initLimit`";

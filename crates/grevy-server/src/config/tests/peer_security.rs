@@ -44,6 +44,12 @@ fn rounds_of_a_change_arrive() {
 }
 
 #[test]
+fn port_unification_without_a_certificate_leaves_plain_connections() {
+    let loaded = load_member("portUnification=true").expect("ZooKeeper starts, too");
+    assert!(loaded.config.peer_security.tls.is_none());
+}
+
+#[test]
 fn settings_without_stores_or_accounts_are_refused() {
     const ALL: &str = "quorum.auth.enableSasl=true\nquorum.auth.learnerRequireSasl=true\n";
     for (text, key, expected) in [
