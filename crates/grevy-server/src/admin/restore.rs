@@ -26,6 +26,7 @@ use origin::Origin;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::watch;
 use tracing::{info, warn};
 use upload::Loaded;
 use wish::Wish;
@@ -158,14 +159,20 @@ async fn restore(parts: &Arc<Parts>, wish: Wish, body: Body) -> Result<Facts, Re
     let (here, ids) = (parts.clone(), wish.ids.clone());
     let done = apart(move || decide(&here, &wish, loaded)).await?;
     if let Some(zxid) = done.restored.zxid {
-        outcome(parts, zxid).await?;
+        if let Err(unknown) = outcome(parts, zxid).await {
+            parts.metrics.restore_errors.add(1);
+            let Refusal(_, text) = &unknown;
+            warn!("the outcome of restoring {} is unknown: {text}", done.top);
+            parts.audit_restore(&done.top, ids, Outcome::Invoked);
+            return Err(unknown);
+        }
         info!(
             "restored {} from the backup {}: {}",
             done.top,
             done.of,
             summary(&done.restored.changes)
         );
-        parts.audit_restore(&done.top, ids);
+        parts.audit_restore(&done.top, ids, Outcome::Success);
     }
     Ok(done.facts())
 }
@@ -295,15 +302,26 @@ async fn outcome(parts: &Arc<Parts>, zxid: Zxid) -> Result<(), Refusal> {
             }
         }
     };
-    tokio::select! {
-        biased;
-        _ = restored.wait_for(|last| *last >= zxid) => return Ok(()),
-        () = is_lost => {}
+    if is_restored(&mut restored, zxid, is_lost).await {
+        return Ok(());
     }
     let text = "the leader was lost while the backup was being restored. All servers have restored it, or \
                 none has. See with dryRun=true what differs now, before you restore it again: that \
                 reverts what clients have written since";
     Err(Refusal(StatusCode::SERVICE_UNAVAILABLE, text.to_owned()))
+}
+
+/// Whether the restore `zxid` takes effect before its leader `is_lost`. A later restore tells nothing about this one.
+async fn is_restored(
+    last: &mut watch::Receiver<Zxid>,
+    zxid: Zxid,
+    is_lost: impl Future<Output = ()>,
+) -> bool {
+    tokio::select! {
+        biased;
+        last = last.wait_for(|last| *last >= zxid) => last.is_ok_and(|last| *last == zxid),
+        () = is_lost => false,
+    }
 }
 
 fn summary(changes: &Changes) -> String {
@@ -315,7 +333,7 @@ fn summary(changes: &Changes) -> String {
 
 impl Parts {
     /// Adds a line to the audit log, if there is one.
-    fn audit_restore(&self, top: &str, ids: Arc<[Id]>) {
+    fn audit_restore(&self, top: &str, ids: Arc<[Id]>, outcome: Outcome) {
         if let Some(audit) = &self.driver.audit {
             audit.changes(vec![Audited {
                 session: SessionId::NONE,
@@ -325,7 +343,7 @@ impl Parts {
                     path: Some(top.to_owned()),
                     ..Change::default()
                 },
-                outcome: Outcome::Success,
+                outcome,
             }]);
         }
     }
@@ -334,6 +352,16 @@ impl Parts {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_later_restore_of_another_leader_is_not_taken_for_this_one() {
+        let (own, other) = (Zxid(0x1_0000_000a), Zxid(0x2_0000_0001));
+        for (last, expected) in [(own, true), (other, false)] {
+            let (_sender, mut last) = watch::channel(last);
+            let is_lost = std::future::pending();
+            assert_eq!(is_restored(&mut last, own, is_lost).await, expected);
+        }
+    }
 
     #[test]
     fn restores_without_room_are_refused() {
