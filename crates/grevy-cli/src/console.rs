@@ -1,8 +1,10 @@
 //! Output of the shell.
 
+use crate::spool::Spool;
 use rustyline::ExternalPrinter;
 use std::io::{self, Write};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 
 /// Prints text unchanged. Callers add the line breaks.
 pub trait Console: Send + Sync {
@@ -16,39 +18,73 @@ pub trait Console: Send + Sync {
     }
 }
 
+/// Longest wait for events that a line editor has to print. It may take the next one only when it reads a line again.
+const FOR_EDITOR: Duration = Duration::from_millis(100);
+
+/// Prints above the line that is being edited.
+type Printer = Mutex<Box<dyn ExternalPrinter + Send>>;
+
 /// The process's own streams.
-#[derive(Default)]
 pub struct Standard {
-    /// Prints above the line that is being edited, if there is one.
-    printer: Mutex<Option<Box<dyn ExternalPrinter + Send>>>,
+    printer: Arc<OnceLock<Printer>>,
+    events: Option<Spool>,
+}
+
+impl Default for Standard {
+    fn default() -> Self {
+        let printer = Arc::new(OnceLock::new());
+        let own = Arc::clone(&printer);
+        let events = Spool::start(move |text| print_event(own.get(), text));
+        Self { printer, events }
+    }
 }
 
 impl Standard {
     /// Prints later events through the line editor.
     pub fn print_events_with(&self, printer: Box<dyn ExternalPrinter + Send>) {
-        *self.printer.lock().unwrap_or_else(PoisonError::into_inner) = Some(printer);
+        self.printer.get_or_init(|| Mutex::new(printer));
+    }
+
+    /// Waits until the events so far are printed.
+    pub fn flush(&self) {
+        if let Some(events) = &self.events {
+            events.flush(self.printer.get().map_or(Duration::MAX, |_| FOR_EDITOR));
+        }
     }
 }
 
 /// Ignores write errors, as Java's streams do: a closed stream has no reader.
 impl Console for Standard {
     fn out(&self, text: &str) {
-        let mut stdout = io::stdout().lock();
-        let _ = stdout.write_all(text.as_bytes());
-        let _ = stdout.flush();
+        self.flush();
+        print(text);
     }
 
     fn err(&self, text: &str) {
+        self.flush();
         let _ = io::stderr().lock().write_all(text.as_bytes());
     }
 
     fn event(&self, text: &str) {
-        let mut printer = self.printer.lock().unwrap_or_else(PoisonError::into_inner);
-        match printer.as_mut() {
-            Some(printer) => drop(printer.print(text.to_owned())),
-            None => self.out(text),
+        match &self.events {
+            Some(events) => events.add(text),
+            None => print_event(self.printer.get(), text),
         }
     }
+}
+
+fn print(text: &str) {
+    let mut stdout = io::stdout().lock();
+    let _ = stdout.write_all(text.as_bytes());
+    let _ = stdout.flush();
+}
+
+fn print_event(printer: Option<&Printer>, text: &str) {
+    let Some(printer) = printer else {
+        return print(text);
+    };
+    let mut printer = printer.lock().unwrap_or_else(PoisonError::into_inner);
+    drop(printer.print(text.to_owned()));
 }
 
 #[cfg(test)]

@@ -27,6 +27,7 @@ mod flags;
 mod options;
 mod parse;
 mod shell;
+mod spool;
 mod terminal;
 #[cfg(test)]
 mod testing;
@@ -91,10 +92,12 @@ pub fn run(args: impl Iterator<Item = String>) -> ExitCode {
         if let Err(why) = read {
             console.err(&format!("{why}\n"));
             shell.leave();
+            console.flush();
             return ExitCode::FAILURE;
         }
     }
     shell.leave();
+    console.flush();
     ExitCode::from(shell.exit_code)
 }
 

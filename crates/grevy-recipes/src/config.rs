@@ -80,7 +80,8 @@ pub enum ConfigError {
 
 impl<T: Send + Sync + 'static> Config<T> {
     /// Reads the subtree at a path as a value, and keeps the value up to date. `read` also
-    /// validates: a state that it refuses never becomes the present value.
+    /// validates: a state that it refuses never becomes the present value. `read` must not block,
+    /// because it runs [where the pings do](Client::spawn).
     ///
     /// # Errors
     ///

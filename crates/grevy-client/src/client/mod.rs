@@ -469,7 +469,7 @@ impl Client {
     }
 
     /// Runs a task in the background, where the client's own tasks run. A clone of the client in
-    /// the task keeps the session open.
+    /// the task keeps the session open. The task must not block: it may share its thread with the pings.
     ///
     /// ```
     /// # grevy_testing::run(async |client| {

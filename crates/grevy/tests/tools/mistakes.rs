@@ -168,6 +168,36 @@ fn a_missing_chroot_is_named() {
 }
 
 #[test]
+fn zkcli_goes_on_talking_to_its_server_while_nobody_reads_its_events() {
+    let server = TestServer::new("zkcli-unread");
+    let path = format!("/{}", "w".repeat(40_000));
+    server.ok(&["create", &path]);
+    let mut zkcli = grevy(&["zkcli", "-server", &server.address, "-timeout", "4000"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let script = format!("addWatch {path}\ncreate -e /alive\n");
+    let mut stdin = zkcli.stdin.take().unwrap();
+    std::io::Write::write_all(&mut stdin, script.as_bytes()).unwrap();
+    server.ok(&["watch", "/alive", "--until", "created"]);
+    for _ in 0..4 {
+        server.ok(&["set", &path, "x"]);
+    }
+    // A later session with the same timeout expires after the one of a shell that has stopped its pings.
+    let later = ["-timeout", "4000", "create", "-e", "/later"];
+    let created = finish(grevy(
+        &[&["zkcli", "-server", &server.address], &later[..]].concat(),
+    ));
+    assert_eq!(created.0, 0, "{}", created.2);
+    server.ok(&["watch", "/later", "--until", "deleted"]);
+    let (code, ..) = server.run(&["stat", "/alive"]);
+    zkcli.kill().unwrap();
+    zkcli.wait().unwrap();
+    assert_eq!(code, 0);
+}
+
+#[test]
 fn scripts_for_zkcli_may_be_in_utf16() {
     let server = TestServer::new("zkcli-utf16");
     let marked = std::iter::once(0xfeff).chain("create /a ä\r\ncreate /b\r\n".encode_utf16());

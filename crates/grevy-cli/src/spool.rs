@@ -1,0 +1,135 @@
+//! Prints events on a thread of its own.
+//!
+//! Events come on the thread that also pings. If that thread waited for a pager, or for a line editor that is busy with a
+//! search, the session would expire.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// Most bytes of events that wait to be printed.
+const MOST: usize = 32 << 20;
+
+/// Events that are not printed yet.
+#[derive(Clone, Default)]
+pub struct Spool(Arc<(Mutex<Queue>, Condvar)>);
+
+#[derive(Default)]
+struct Queue {
+    texts: VecDeque<String>,
+    bytes: usize,
+    /// Number of events that had no room since the last text.
+    left_out: u64,
+    /// Numbers of all texts so far.
+    queued: u64,
+    printed: u64,
+    is_printing: bool,
+}
+
+impl Queue {
+    fn push(&mut self, text: String) {
+        self.bytes += text.len();
+        self.queued += 1;
+        self.texts.push_back(text);
+    }
+
+    fn note_gap(&mut self) {
+        let count = std::mem::take(&mut self.left_out);
+        if count > 0 {
+            self.push(format!(
+                "\n{count} events are left out here, because the output was not read in time\n"
+            ));
+        }
+    }
+}
+
+impl Spool {
+    /// Starts the thread, which calls `print` for each text. Returns `None` if there is no thread to be had.
+    pub fn start(print: impl Fn(&str) + Send + 'static) -> Option<Self> {
+        let spool = Self::default();
+        let own = spool.clone();
+        let thread = std::thread::Builder::new().name("events".to_owned());
+        let started = thread.spawn(move || {
+            loop {
+                print(&own.next());
+            }
+        });
+        started.is_ok().then_some(spool)
+    }
+
+    /// Adds a text, and never waits for the output.
+    pub fn add(&self, text: &str) {
+        let mut queue = self.queue();
+        if queue.bytes >= MOST {
+            queue.left_out += 1;
+            return;
+        }
+        queue.note_gap();
+        queue.push(text.to_owned());
+        self.0.1.notify_all();
+    }
+
+    /// Waits until the texts so far are printed, but no longer than `limit`.
+    pub fn flush(&self, limit: Duration) {
+        let mut queue = self.queue();
+        queue.note_gap();
+        let last = queue.queued;
+        let changed = &self.0.1;
+        drop(changed.wait_timeout_while(queue, limit, |queue| queue.printed < last));
+    }
+
+    /// Counts the last text as printed, and waits for the next one.
+    fn next(&self) -> String {
+        let mut queue = self.queue();
+        queue.printed += u64::from(std::mem::take(&mut queue.is_printing));
+        if queue.texts.is_empty() {
+            queue.note_gap();
+        }
+        let changed = &self.0.1;
+        changed.notify_all();
+        let waited = changed.wait_while(queue, |queue| queue.texts.is_empty());
+        let mut queue = waited.unwrap_or_else(PoisonError::into_inner);
+        let text = queue.texts.pop_front().unwrap_or_default();
+        queue.bytes -= text.len();
+        queue.is_printing = true;
+        text
+    }
+
+    fn queue(&self) -> MutexGuard<'_, Queue> {
+        self.0.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::mpsc::{channel, sync_channel};
+
+    #[test]
+    fn a_flush_waits_for_all_texts_in_their_order() {
+        let (sender, printed) = channel();
+        let spool = Spool::start(move |text| sender.send(text.to_owned()).unwrap()).unwrap();
+        for text in ["a", "b", "c"] {
+            spool.add(text);
+        }
+        spool.flush(Duration::MAX);
+        assert_eq!(printed.try_iter().collect::<String>(), "abc");
+    }
+
+    #[test]
+    fn an_output_that_is_not_read_keeps_nobody_waiting_and_shows_its_gap() {
+        let (sender, printed) = sync_channel(0);
+        let spool = Spool::start(move |text| sender.send(text.to_owned()).unwrap()).unwrap();
+        let text = "x".repeat(MOST / 4);
+        for _ in 0..10 {
+            spool.add(&text);
+        }
+        let mut whole = 0;
+        let mut texts = printed
+            .iter()
+            .inspect(|it| whole += usize::from(*it == text));
+        let gap = texts.find(|it| *it != text).unwrap();
+        let expected = format!("\n{} events are left out here", 10 - whole);
+        assert!(whole <= 5 && gap.starts_with(&expected), "{whole}: {gap}");
+    }
+}
