@@ -10,6 +10,7 @@ use grevy_tree::EphemeralType;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 use std::io::{self, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// `--output`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Args)]
@@ -139,4 +140,26 @@ pub fn put_stat(object: &mut Map<String, Value>, stat: &StatPersisted) {
         ),
     ];
     object.extend(fields.map(|(name, value)| (name.to_owned(), value)));
+}
+
+/// Prints a message on standard error if that is possible. A failed `eprintln!` ends the process, which must not happen while
+/// it guards a command.
+pub(crate) fn say(text: std::fmt::Arguments<'_>) {
+    let _ = writeln!(io::stderr(), "grevy: {text}");
+}
+
+/// Like [`say`], but does not wait for a stopped terminal or a full pipe, because a session's thread has to ping. Leaves
+/// the message out while an earlier one waits.
+pub(crate) fn say_apart(text: String) {
+    static IS_WAITING: AtomicBool = AtomicBool::new(false);
+    if IS_WAITING.swap(true, Ordering::Relaxed) {
+        return;
+    }
+    let started = std::thread::Builder::new().spawn(move || {
+        say(format_args!("{text}"));
+        IS_WAITING.store(false, Ordering::Relaxed);
+    });
+    if started.is_err() {
+        IS_WAITING.store(false, Ordering::Relaxed);
+    }
 }

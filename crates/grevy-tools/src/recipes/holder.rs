@@ -12,6 +12,7 @@ use super::job::Job;
 use super::keeper;
 use super::signals::{FOR_PROGRAMS, FROM_TERMINALS, Signals};
 use crate::exit::Failure;
+use crate::output::say;
 use crate::znodes::connection::{SERVER, Session, no_server, telling_why};
 use clap::Args;
 use grevy_client::blocking::Thread;
@@ -173,19 +174,9 @@ impl<O: Office> Holder<'_, O> {
                     client
                 }
             };
-            let end = self.end_of_wait();
-            let held = match end {
+            let held = match self.end_of_wait() {
                 None => self.office.acquire(&client).await.map(Some),
-                Some(end) if end > Instant::now() => {
-                    match timeout_at(end, self.office.acquire(&client)).await {
-                        Ok(held) => held.map(Some),
-                        Err(_) => Ok(None),
-                    }
-                }
-                Some(_) => {
-                    let look = self.office.try_acquire(&client);
-                    timeout(ONE_LOOK, look).await.unwrap_or(Ok(None))
-                }
+                Some(end) => self.acquire_until(&client, end).await,
             };
             match held {
                 Ok(Some(held)) => return Ok(held),
@@ -198,6 +189,19 @@ impl<O: Office> Holder<'_, O> {
                 Err(error) => return Err(Stop::Failed(failure(&error, ""))),
             }
         }
+    }
+
+    /// Waits for the lock until `end`. A free lock is taken even if the time is too short for the requests.
+    async fn acquire_until(&self, client: &Client, end: Instant) -> Result<Option<Hold>, Error> {
+        if end < Instant::now() + ONE_LOOK {
+            let look = timeout(ONE_LOOK, self.office.try_acquire(client)).await;
+            let held = look.unwrap_or(Ok(None))?;
+            if held.is_some() || end <= Instant::now() {
+                return Ok(held);
+            }
+        }
+        let waited = timeout_at(end, self.office.acquire(client)).await;
+        waited.ok().transpose()
     }
 
     /// Waits for a server. Without --wait, the time is --timeout. If there is no time, each server is
@@ -250,13 +254,13 @@ impl<O: Office> Holder<'_, O> {
         let wanted = self.terms.grace();
         let grace = tenure.notice().min(wanted);
         if grace < wanted {
-            eprintln!(
-                "grevy: the session may expire after {} ms, so the command gets {} ms to end \
+            say(format_args!(
+                "the session may expire after {} ms, so the command gets {} ms to end \
                  instead of {}; use a longer --timeout to give it more time",
                 grace.as_millis() * 2,
                 grace.as_millis(),
                 wanted.as_millis()
-            );
+            ));
         }
         let words = &self.terms.command;
         let (program, arguments) = words
@@ -322,7 +326,7 @@ async fn end_lost(job: &mut Job, ending: Ending, node: &str, grace: Duration) ->
     };
     // Prints on its own thread, because a reader of stderr that hangs must not delay the end of the
     // command.
-    let told = std::thread::spawn(move || eprintln!("grevy: {why}; ending the command"));
+    let told = std::thread::spawn(move || say(format_args!("{why}; ending the command")));
     job.end(until).await;
     drop(told.join());
     Ran {
@@ -343,10 +347,10 @@ async fn give_back(held: Hold, client: &Client) {
         }
     };
     if timeout(GIVING_BACK, given_back).await.is_err() {
-        eprintln!(
-            "grevy: could not delete {path}, because no server answers; it disappears when the \
-             session expires"
-        );
+        say(format_args!(
+            "could not delete {path}, because no server answers; it disappears when the session \
+             expires"
+        ));
     }
 }
 

@@ -73,11 +73,9 @@ impl Job {
     /// Passes on a signal: to all processes if it asks them to end, otherwise only to the command.
     /// Returns true if processes were asked to end.
     pub fn pass_on(&self, signal: Signal) -> bool {
-        if is_from_keys(signal) {
-            return false;
-        }
         let asks_to_end = matches!(signal, Signal::INT | Signal::TERM);
         match asks_to_end {
+            _ if is_from_keys(signal) => {}
             true => self.send_to_all(signal),
             false => self.send(signal),
         }

@@ -4,7 +4,7 @@ use rustix::process::{Pid, getpid};
 use std::collections::HashMap;
 use std::fs;
 
-/// Lists the running descendants of this process. Empty on systems without `/proc`.
+/// Lists the descendants of this process. Empty on systems without `/proc`.
 ///
 /// If this process is a subreaper, the list includes descendants whose parents have ended.
 pub fn descendants() -> Vec<Pid> {
@@ -31,14 +31,12 @@ pub fn descendants() -> Vec<Pid> {
     found
 }
 
-/// Reads the parent from a line of `/proc/PID/stat`. Returns `None` for a process that has ended.
+/// Reads the parent from a line of `/proc/PID/stat`. The state does not matter: a process shows as a zombie
+/// once its first thread has ended, although others may go on.
 fn parent(stat: &str) -> Option<i32> {
     // Searches from the end, because the process name in parentheses may contain any character.
     let (_, rest) = stat.rsplit_once(')')?;
-    let mut fields = rest.split_whitespace();
-    let state = fields.next()?;
-    let parent = fields.next()?.parse().ok()?;
-    (!matches!(state, "Z" | "X")).then_some(parent)
+    rest.split_whitespace().nth(1)?.parse().ok()
 }
 
 #[cfg(test)]
@@ -50,7 +48,7 @@ mod tests {
         for (stat, expected) in [
             ("17 (sh) S 4 17 17 0 -1", Some(4)),
             ("18 (a) S 1 (b) R 17 17 17 0 -1", Some(17)),
-            ("19 (sh) Z 4 17 17 0 -1", None),
+            ("19 (sh) Z 4 17 17 0 -1", Some(4)),
             ("20 sh", None),
         ] {
             assert_eq!(parent(stat), expected, "{stat}");

@@ -6,6 +6,11 @@ use crate::znodes::connection::znode_path;
 use clap::Args;
 use grevy_client::{Client, Error};
 use grevy_recipes::{Hold, Semaphore};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Time for which a single attempt queues behind others, before it counts the leases again.
+const BEHIND_OTHERS: Duration = Duration::from_millis(500);
 
 /// Options of `grevy semaphore`.
 #[derive(Debug, Args)]
@@ -53,6 +58,16 @@ impl Office for Arguments {
     }
 
     async fn try_acquire(&self, client: &Client) -> Result<Option<Hold>, Error> {
-        self.semaphore(client).try_acquire().await
+        let semaphore = self.semaphore(client);
+        loop {
+            let lease = semaphore.try_acquire().await?;
+            // An attempt also fails while somebody else is taking one of several free leases.
+            if lease.is_some() || semaphore.leases().await?.len() >= self.leases as usize {
+                return Ok(lease);
+            }
+            if let Ok(lease) = timeout(BEHIND_OTHERS, semaphore.acquire()).await {
+                return lease.map(Some);
+            }
+        }
     }
 }

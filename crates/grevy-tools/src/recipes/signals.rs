@@ -25,6 +25,8 @@ pub struct Signals(Vec<(Signal, unix::Signal)>);
 impl Signals {
     /// Starts to handle these signals. Must be called in a tokio runtime.
     pub fn new(signals: &[Signal]) -> io::Result<Self> {
+        // A parent may have left SIGCHLD ignored, and the system would drop the status of commands. The handler stays for good.
+        drop(unix::signal(SignalKind::child())?);
         let handle = |signal: &Signal| {
             let stream = unix::signal(SignalKind::from_raw(signal.as_raw()))?;
             Ok((*signal, stream))

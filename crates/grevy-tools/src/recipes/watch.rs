@@ -144,8 +144,11 @@ fn watch(
                 // Reads the znode after the watch is set again, so that no later change can be
                 // missed. If this fails, another `reconnected` follows.
                 let now = goal.look(client, path);
-                if let (true, Ok(Some(reached))) = (goal.is_choosy(), now) {
+                let is_choosy = goal.ends() && !arguments.recursive;
+                if let (true, Ok(Some(reached))) = (is_choosy, now) {
                     change = reached;
+                } else if is_choosy {
+                    continue;
                 }
             }
             if !goal.takes(&change) {
@@ -179,7 +182,7 @@ fn tell_of_failures(had_server: Arc<AtomicBool>) -> impl Fn(&SessionEvent) + Sen
         let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
         if had_server.load(Ordering::Relaxed) && last.is_none_or(|last| last.elapsed() >= PAUSE) {
             *last = Some(Instant::now());
-            eprintln!("grevy: {}", no_server(why, SERVER));
+            output::say_apart(no_server(why, SERVER).to_string());
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::exit::{At, Exit, Failure};
 use crate::interrupt;
-use crate::output::Output;
+use crate::output::{Output, say_apart};
 use clap::Args;
 use grevy_cli::address::{ConnectString, DNS_SERVICE};
 use grevy_cli::login::{self, Login};
@@ -273,7 +273,7 @@ pub fn telling_why(connector: Connector, limit: Duration, option: &'static str) 
             && !is_told.swap(true, Ordering::Relaxed)
         {
             let seconds = limit.as_secs_f32();
-            eprintln!("grevy: {why}; trying for {seconds} s ({option})");
+            say_apart(format!("{why}; trying for {seconds} s ({option})"));
         }
     })
 }

@@ -13,6 +13,7 @@ use crate::output;
 use crate::progress::Progress;
 use crate::replace::Replacement;
 use clap::Args;
+use grevy_cli::acl;
 use grevy_proto::SessionId;
 use serde_json::{Map, Value};
 use std::fs;
@@ -68,7 +69,7 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
     servers_own.tell();
     let enter = |path: &str| servers_own.leaves(path);
     let mut progress = Progress::new("exported", None);
-    let mut hidden = None;
+    let (mut hidden, mut unusable) = (None, None);
     // A reader of the output could take the beginning of an export for all of it.
     let mut text = Vec::new();
     walk(
@@ -83,6 +84,10 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
             progress.step();
             if hidden.is_none() && found.acl.iter().any(is_hidden) {
                 hidden = Some(found.path.clone());
+            }
+            if unusable.is_none() {
+                let why = found.acl.iter().find_map(|entry| acl::check(entry).err());
+                unusable = why.map(|why| format!("{}: {why}", found.path));
             }
             let line = Value::Object(object(&found));
             match &mut file {
@@ -106,6 +111,9 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
             "grevy: {path}: the server hides the password hashes in its ACL, so import will refuse \
              this export; use --auth scheme:id with an identity that has the permission a there"
         );
+    }
+    if let Some(why) = unusable {
+        eprintln!("grevy: import will refuse this export until an ACL in it is corrected: {why}");
     }
     Ok(Exit::Done)
 }

@@ -381,6 +381,27 @@ fn acls_of_everything_leave_out_those_of_the_ensemble() {
 }
 
 #[test]
+fn export_warns_of_an_acl_that_import_refuses() {
+    let server = TestServer::new("no-hash");
+    let (path, acl) = ("/a", "world:anyone:cdrwa,digest:bob:secret:cdrwa");
+    let create = [
+        "zkcli",
+        "-server",
+        &server.address,
+        "create",
+        path,
+        "x",
+        acl,
+    ];
+    let created = crate::test_server::grevy(&create).output();
+    assert!(created.is_ok_and(|created| created.status.success()));
+    let (code, export, err) = server.run(&["export", path]);
+    let expected = "import will refuse this export until an ACL in it is corrected: /a: digest:bob";
+    assert!(code == 0 && err.contains(expected), "{err}");
+    assert_eq!(import(&server, &["--to", "/b"], &export).0, 2);
+}
+
+#[test]
 fn hidden_hashes_are_not_copied() {
     let server = TestServer::new("hidden");
     let acl = format!("{BOB}:cdrwa,world:anyone:r");

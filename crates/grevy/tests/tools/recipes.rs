@@ -266,6 +266,61 @@ fn lost_lock_ends_all_processes_of_the_command() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn lost_lock_ends_the_command_although_no_message_can_be_printed() {
+    let server = TestServer::new("full-stderr");
+    let full = std::fs::File::create("/dev/full").expect("Linux has this device");
+    let script = "trap '' TERM; echo; sleep 20; echo survived";
+    let mut child = server
+        .command(&["lock", "/l", "--grace", "100", "--", "sh", "-c", script])
+        .stdout(Stdio::piped())
+        .stderr(full)
+        .spawn()
+        .expect("the command can be run");
+    let mut stdout = BufReader::new(child.stdout.take().expect("it is piped"));
+    stdout.read_line(&mut String::new()).expect("it prints");
+    let node = server.ok(&["ls", "/l"]);
+    server.ok(&["rm", &format!("/l/{}", node.trim_end())]);
+    wait_for_end_of(stdout);
+    assert_eq!(child.wait().expect("it ends").code(), Some(123));
+}
+
+#[test]
+fn lock_ends_with_its_command_although_the_parent_ignores_sigchld() {
+    let server = TestServer::new("no-sigchld");
+    let script = "trap '' CHLD; exec \"$0\" lock /l --server \"$1\" -- sh -c 'exit 7'";
+    let mut child = Command::new("bash")
+        .args(["-c", script, env!("CARGO_BIN_EXE_grevy"), &server.address])
+        .spawn()
+        .expect("bash can be run");
+    let end = Instant::now() + crate::test_server::PATIENCE;
+    while child.try_wait().expect("it is a child").is_none() && Instant::now() < end {
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    child.kill().expect("it has ended or can be killed");
+    assert_eq!(child.wait().expect("it ends").code(), Some(7));
+}
+
+#[test]
+fn a_free_lock_is_taken_however_short_the_wait_is() {
+    let server = TestServer::new("short-wait");
+    for wait in 1..=12 {
+        server.ok(&["lock", "/l", "--wait", &wait.to_string(), "--", "true"]);
+    }
+}
+
+#[test]
+fn single_attempts_at_the_same_time_get_all_free_leases() {
+    let server = TestServer::new("free-leases");
+    let start = |_| Held::start(&server, &["semaphore", "/s", "6", "--wait", "0"]);
+    let mut all: Vec<_> = (0..6).map(start).collect();
+    for holder in &mut all {
+        holder.held();
+    }
+    assert!(all.into_iter().all(|holder| holder.release().0 == 0));
+}
+
+#[test]
 fn a_command_that_a_signal_ends_leaves_no_process_behind() {
     let server = TestServer::new("hung-up-job");
     let (mut child, stdout, _) = stubborn(&server, &["--grace", "100"]);
@@ -546,6 +601,23 @@ fn watch_reports_a_restored_connection() {
     assert_eq!(next(), "reconnected /w\n");
     terminate(&child);
     assert_eq!(child.wait().expect("it ends").code(), Some(143));
+}
+
+#[test]
+fn watch_once_goes_on_waiting_for_a_missing_znode_after_a_restart() {
+    let mut server = TestServer::new("watch-once-again");
+    let child = server
+        .command(&["watch", "/w", "--once", "--timeout", "30000"])
+        .stdout(Stdio::piped())
+        .spawn()
+        .expect("the command can be run");
+    wait_for(&server, "wchs", "Total watches:1");
+    server.kill();
+    server.restart();
+    wait_for(&server, "wchs", "Total watches:1");
+    server.ok(&["create", "/w"]);
+    let ended = child.wait_with_output().expect("it ends");
+    assert_eq!(String::from_utf8_lossy(&ended.stdout), "created /w\n");
 }
 
 #[test]

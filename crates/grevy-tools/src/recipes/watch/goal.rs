@@ -69,11 +69,6 @@ impl Goal {
         Ok(self.reached(stat.as_ref(), path))
     }
 
-    /// Returns true if only some changes are reported.
-    pub fn is_choosy(self) -> bool {
-        self.until.is_some()
-    }
-
     /// Returns true if this change is reported.
     pub fn takes(self, change: &Change) -> bool {
         let later = self.since.is_none_or(|since| change.zxid > since.0) || change.zxid < 0;
@@ -92,7 +87,10 @@ impl Goal {
             (State::Deleted, None) => ("deleted", Zxid(-1)),
             (State::Created, Some(stat)) => ("created", stat.czxid),
             (State::Changed, Some(stat)) => ("changed", stat.mzxid),
-            (State::Children, Some(stat)) => ("children", stat.pzxid),
+            // A new znode has the zxid of its creation there.
+            (State::Children, Some(stat)) if stat.pzxid != stat.czxid || stat.cversion != 0 => {
+                ("children", stat.pzxid)
+            }
             _ => return None,
         };
         let is_new = kind == "deleted" || self.since.is_none_or(|since| at > since);
@@ -107,6 +105,24 @@ impl Goal {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_new_znode_has_changed_children_only_if_it_got_some() {
+        let goal = Goal {
+            until: Some(State::Children),
+            ..Goal::default()
+        };
+        let reached = [0, 1].map(|cversion| {
+            let stat = Stat {
+                czxid: Zxid(3),
+                pzxid: Zxid(3),
+                cversion,
+                ..Stat::default()
+            };
+            goal.reached(Some(&stat), "/w").is_some()
+        });
+        assert_eq!(reached, [false, true]);
+    }
 
     #[test]
     fn existing_state_reaches_the_goal_unless_older_than_since() {
