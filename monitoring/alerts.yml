@@ -20,7 +20,7 @@ groups:
           description: No client can write. `grevy status` tells for which servers the others wait.
 
       - alert: ZooKeeperServerMissing
-        expr: synced_followers < quorum_size - 1
+        expr: synced_followers - synced_non_voting_followers < quorum_size - 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -43,7 +43,7 @@ groups:
           description: Every write waits for the disk. Give the log (dataLogDir) a faster disk, or one of its own.
 
       - alert: ZooKeeperDiskFails
-        expr: increase(unrecoverable_error_count[10m]) > 0 or increase(snapshot_error_count[1h]) > 0
+        expr: unrecoverable_error_count > 0 or increase(snapshot_error_count[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot write to its disk"
