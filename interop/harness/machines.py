@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from .commands import kill_all
+from .once import alone
 from .paths import WORK
 from .waiting import wait_until
 
@@ -72,6 +73,7 @@ class Machine:
         self.name = f"grevy-{os.getpid()}"
 
     @staticmethod
+    @alone("system")
     def _system() -> Path:
         """Makes the archive of the system, once."""
         if not SYSTEM.exists():
