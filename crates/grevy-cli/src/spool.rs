@@ -24,6 +24,8 @@ struct Queue {
     queued: u64,
     printed: u64,
     is_printing: bool,
+    /// Whether a flush has waited in vain for the text that is being printed.
+    is_stuck: bool,
 }
 
 impl Queue {
@@ -69,19 +71,23 @@ impl Spool {
         self.0.1.notify_all();
     }
 
-    /// Waits until the texts so far are printed, but no longer than `limit`.
+    /// Waits until the texts so far are printed, but no longer than `limit`. Does not wait twice in vain for the same text.
     pub fn flush(&self, limit: Duration) {
         let mut queue = self.queue();
         queue.note_gap();
         let last = queue.queued;
         let changed = &self.0.1;
-        drop(changed.wait_timeout_while(queue, limit, |queue| queue.printed < last));
+        let waits = |queue: &mut Queue| queue.printed < last && !queue.is_stuck;
+        let waited = changed.wait_timeout_while(queue, limit, waits);
+        let (mut queue, time) = waited.unwrap_or_else(PoisonError::into_inner);
+        queue.is_stuck |= time.timed_out() && queue.is_printing;
     }
 
     /// Counts the last text as printed, and waits for the next one.
     fn next(&self) -> String {
         let mut queue = self.queue();
         queue.printed += u64::from(std::mem::take(&mut queue.is_printing));
+        queue.is_stuck = false;
         if queue.texts.is_empty() {
             queue.note_gap();
         }
@@ -103,7 +109,7 @@ impl Spool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::mpsc::{channel, sync_channel};
+    use std::sync::mpsc::{Receiver, channel, sync_channel};
 
     #[test]
     fn a_flush_waits_for_all_texts_in_their_order() {
@@ -116,20 +122,38 @@ mod tests {
         assert_eq!(printed.try_iter().collect::<String>(), "abc");
     }
 
+    /// Returns a spool whose thread is printing a first text, and the receiver that lets it go on.
+    fn stopped() -> (Spool, Receiver<String>) {
+        let (sender, printed) = sync_channel(0);
+        // An empty text tells that printing has begun.
+        let print = move |text: &str| {
+            for part in ["", text] {
+                drop(sender.send(part.to_owned()));
+            }
+        };
+        let spool = Spool::start(print).unwrap();
+        spool.add("first");
+        printed.recv().unwrap();
+        (spool, printed)
+    }
+
     #[test]
     fn an_output_that_is_not_read_keeps_nobody_waiting_and_shows_its_gap() {
-        let (sender, printed) = sync_channel(0);
-        let spool = Spool::start(move |text| sender.send(text.to_owned()).unwrap()).unwrap();
+        let (spool, printed) = stopped();
         let text = "x".repeat(MOST / 4);
         for _ in 0..10 {
             spool.add(&text);
         }
-        let mut whole = 0;
-        let mut texts = printed
-            .iter()
-            .inspect(|it| whole += usize::from(*it == text));
-        let gap = texts.find(|it| *it != text).unwrap();
-        let expected = format!("\n{} events are left out here", 10 - whole);
-        assert!(whole <= 5 && gap.starts_with(&expected), "{whole}: {gap}");
+        let texts: Vec<_> = printed.iter().step_by(2).take(6).collect();
+        assert!(texts[1..5].iter().all(|whole| *whole == text));
+        assert!(texts[5].starts_with("\n6 events are left out here"));
+    }
+
+    #[test]
+    fn only_one_flush_waits_for_a_text_that_is_stuck() {
+        let (spool, _printed) = stopped();
+        spool.flush(Duration::ZERO);
+        spool.flush(Duration::MAX);
+        assert_eq!(spool.queue().printed, 0);
     }
 }
