@@ -50,8 +50,6 @@ pub struct Intake {
     /// Bytes of connections that have ended, oldest first. Each with the last transaction that was
     /// decided by then, once that is known.
     ended: Mutex<VecDeque<(Option<Zxid>, usize)>>,
-    /// Time of the last sync, in [`SLOW_SYNC`].
-    last_sync: AtomicUsize,
     /// Time of the quicker one of the last two syncs, in [`SLOW_SYNC`].
     slowness: AtomicUsize,
     /// Whether all busy connections wait in line, because a follower lags behind.
@@ -65,14 +63,12 @@ pub struct Intake {
 impl Intake {
     /// Notes how long a sync of the log took. A single slow one changes nothing.
     pub fn synced(&self, took: Duration) {
-        self.room.lock().note_sync(took);
-        let slowness = (took.div_duration_f32(SLOW_SYNC) as usize).min(SLOWEST);
+        let sync = self.room.lock().note_sync(took);
+        let slowness = (sync.div_duration_f32(SLOW_SYNC) as usize).min(SLOWEST);
         // Only the log's thread writes these, and spares the others' caches.
-        let before = self.last_sync.load(Ordering::Relaxed);
-        if slowness > 0 || before > 0 {
-            self.last_sync.store(slowness, Ordering::Relaxed);
-            self.slowness.store(slowness.min(before), Ordering::Relaxed);
-            self.throng.allow(slowness.min(before));
+        if slowness != self.slowness.load(Ordering::Relaxed) {
+            self.slowness.store(slowness, Ordering::Relaxed);
+            self.throng.allow(slowness);
         }
     }
 

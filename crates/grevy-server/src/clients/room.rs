@@ -77,9 +77,10 @@ impl Room {
         self.calm_from = now + AFTER_LONG;
     }
 
-    /// Notes the time of a sync of this server's log.
-    pub fn note_sync(&mut self, took: Duration) {
+    /// Notes the time of a sync of this server's log. Returns the quicker one of the last two.
+    pub fn note_sync(&mut self, took: Duration) -> Duration {
         self.aim.syncs = [self.aim.syncs[1], took];
+        self.aim.sync()
     }
 
     /// Notes an answered write, and takes a step if a round is over. `used` returns the server's processor time so far.
@@ -115,9 +116,12 @@ struct Aim {
 }
 
 impl Aim {
+    fn sync(&self) -> Duration {
+        self.syncs[0].min(self.syncs[1])
+    }
+
     fn time(&self) -> Duration {
-        let own = self.own.max(self.syncs[0].min(self.syncs[1]));
-        AIM.max(own * TIMES_OWN)
+        AIM.max(self.own.max(self.sync()) * TIMES_OWN)
     }
 
     /// Notes the time of a write. `lone`: its epoch, if the write was alone.

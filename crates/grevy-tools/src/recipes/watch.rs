@@ -140,16 +140,13 @@ fn watch(
     }
     loop {
         if let Some(mut change) = changes.queue.pop_front() {
-            if change.kind == RECONNECTED {
+            if change.kind == RECONNECTED && goal.ends() && !arguments.recursive {
                 // Reads the znode after the watch is set again, so that no later change can be
                 // missed. If this fails, another `reconnected` follows.
-                let now = goal.look(client, path);
-                let is_choosy = goal.ends() && !arguments.recursive;
-                if let (true, Ok(Some(reached))) = (is_choosy, now) {
-                    change = reached;
-                } else if is_choosy {
+                let Ok(Some(reached)) = goal.look(client, path) else {
                     continue;
-                }
+                };
+                change = reached;
             }
             if !goal.takes(&change) {
                 continue;
