@@ -40,15 +40,24 @@ impl Default for Standard {
 }
 
 impl Standard {
-    /// Prints later events through the line editor.
+    /// Prints later events through the line editor. Earlier ones come before its first prompt.
     pub fn print_events_with(&self, printer: Box<dyn ExternalPrinter + Send>) {
+        self.drain();
         self.printer.get_or_init(|| Mutex::new(printer));
     }
 
-    /// Waits until the events so far are printed.
+    /// Waits until the events so far are printed, or until the line editor holds them up.
     pub fn flush(&self) {
+        match (&self.events, self.printer.get()) {
+            (Some(events), Some(_)) => events.flush(FOR_EDITOR),
+            _ => self.drain(),
+        }
+    }
+
+    /// Waits until the events so far are printed. Must not be called while there is a line editor.
+    pub fn drain(&self) {
         if let Some(events) = &self.events {
-            events.flush(self.printer.get().map_or(Duration::MAX, |_| FOR_EDITOR));
+            events.drain();
         }
     }
 }
@@ -114,5 +123,25 @@ pub mod tests {
         fn err(&self, text: &str) {
             self.err.lock().unwrap().push_str(text);
         }
+    }
+
+    impl ExternalPrinter for &Recorder {
+        fn print(&mut self, text: String) -> rustyline::Result<()> {
+            self.out(&format!("[{text}]"));
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn the_line_editor_gets_no_event_from_before_its_start() {
+        let (console, editor): (_, &Recorder) = (Standard::default(), Box::leak(Box::default()));
+        // The lock keeps the events waiting.
+        let stdout = io::stdout().lock();
+        (0..10_000).for_each(|_| console.event(""));
+        drop(stdout);
+        console.print_events_with(Box::new(editor));
+        console.event("later");
+        console.drain();
+        assert_eq!(editor.take().0, "[later]");
     }
 }

@@ -92,12 +92,12 @@ pub fn run(args: impl Iterator<Item = String>) -> ExitCode {
         if let Err(why) = read {
             console.err(&format!("{why}\n"));
             shell.leave();
-            console.flush();
+            console.drain();
             return ExitCode::FAILURE;
         }
     }
     shell.leave();
-    console.flush();
+    console.drain();
     ExitCode::from(shell.exit_code)
 }
 
@@ -113,6 +113,8 @@ fn read_terminal(shell: &mut Shell, console: &Standard) -> Result<(), String> {
     let printer = editor.create_external_printer().map_err(broken)?;
     console.print_events_with(Box::new(printer));
     loop {
+        // The events of a command come before the next prompt.
+        console.flush();
         match editor.readline(&shell.prompt()) {
             // Pasted lines come as one text.
             Ok(text) => {

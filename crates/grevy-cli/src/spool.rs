@@ -83,6 +83,14 @@ impl Spool {
         queue.is_stuck |= time.timed_out() && queue.is_printing;
     }
 
+    /// Waits until all texts are printed.
+    pub fn drain(&self) {
+        let mut queue = self.queue();
+        queue.note_gap();
+        let last = queue.queued;
+        drop(self.0.1.wait_while(queue, |queue| queue.printed < last));
+    }
+
     /// Counts the last text as printed, and waits for the next one.
     fn next(&self) -> String {
         let mut queue = self.queue();
@@ -112,13 +120,13 @@ mod tests {
     use std::sync::mpsc::{Receiver, channel, sync_channel};
 
     #[test]
-    fn a_flush_waits_for_all_texts_in_their_order() {
+    fn draining_waits_for_all_texts_in_their_order() {
         let (sender, printed) = channel();
         let spool = Spool::start(move |text| sender.send(text.to_owned()).unwrap()).unwrap();
         for text in ["a", "b", "c"] {
             spool.add(text);
         }
-        spool.flush(Duration::MAX);
+        spool.drain();
         assert_eq!(printed.try_iter().collect::<String>(), "abc");
     }
 
