@@ -105,14 +105,15 @@ def test_java_servers_follow_the_writes_and_lead_without_them(new_ensemble: Call
             assert wire.receive().err == 0
     # A Java server starts from its log, and may lead next.
     ensemble.kill(1, 2)
-    ensemble.start()
+    ensemble.await_no_mode(3)
+    ensemble.start().await_serving()
     for sid in ensemble.ids:
         with Wire(ensemble.port(sid)) as wire:
             wire.connect()
             wire.ok(Op.SYNC, string("/"))
             (names,) = wire.ok(Op.GET_CHILDREN, records.path_and_watch("/"))
             assert sorted(names) == ["b", "zookeeper"]
-    leads = ensemble.leader() == 2
+    leads = ensemble.await_leader() == 2
     with Wire(ensemble.port(2)) as wire:
         wire.connect()
         assert flags(wire) == (b"\xf7\xfe" if leads else b"\xc5\xbe")

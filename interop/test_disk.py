@@ -319,7 +319,7 @@ def test_second_server_on_same_directory_is_refused(servers, grevy_only):
     said = refusal(second)
     assert f"process {server.process.pid} is using this directory" in said, said
     assert str(servers.data) in said
-    assert server.serves()
+    server.wait()
     server.kill()
     second.start()
 

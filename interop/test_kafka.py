@@ -89,7 +89,8 @@ def test_one_broker(cluster):
 def test_the_controller_dies(cluster):
     cluster.start(2)
     server, user = cluster.server, cluster.user
-    user("create", "shared", 4, 2)
+    # The controller learns of a broker some time after its znode is there.
+    wait_until(lambda: user.tries("create", "shared", 4, 2).startswith("ok"), "both brokers are known", 60, 0.5)
     cluster.await_partitions("{shared=4/8}", "both brokers have all partitions")
     assert user("produce", "shared", 0, 1000) == "1000"
 

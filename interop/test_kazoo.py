@@ -7,7 +7,7 @@ from kazoo import exceptions as errors
 from kazoo import security
 from kazoo.protocol.states import EventType, KazooState
 
-from harness.kazoos import kazoo
+from harness.kazoos import kazoo, record_states
 from harness.waiting import wait_until
 
 
@@ -261,9 +261,8 @@ def test_four_letter_words_and_version(server, client):
 
 
 def test_client_states(server):
-    states = []
     with kazoo(server) as client:
-        client.add_listener(states.append)
+        states = record_states(client)
         session = client.client_id
         client.restart()
         # After a restart, the client has a new session.

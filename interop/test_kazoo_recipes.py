@@ -150,12 +150,14 @@ def test_barrier(clients):
 
 
 def test_double_barrier(clients):
-    entered = []
+    entered, both = [], threading.Barrier(2)
 
     def go(client, name):
         barrier = client.DoubleBarrier("/double", 2, identifier=name)
         barrier.enter()
         entered.append(name)
+        # With kazoo's recipe, a slow client waits for ever if the other one has left already.
+        both.wait(30)
         barrier.leave()
 
     first = in_thread(go, clients[0], "one")
@@ -328,5 +330,5 @@ def test_tree_cache(clients):
     wait_until(lambda: cache.get_data("/tree/a/b").data == b"changed", "the change is in the cache")
     two.delete("/tree/a", recursive=True)
     wait_until(lambda: cache.get_children("/tree") == frozenset("c"), "the deletion is in the cache")
-    assert (TreeEvent.NODE_REMOVED, "/tree/a/b") in events
+    wait_until(lambda: (TreeEvent.NODE_REMOVED, "/tree/a/b") in events, "the listener is told of the deletion")
     cache.close()

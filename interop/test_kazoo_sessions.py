@@ -6,7 +6,7 @@ import pytest
 from kazoo.protocol.states import EventType, KazooState
 
 from harness import records
-from harness.kazoos import kazoo
+from harness.kazoos import kazoo, record_states
 from harness.waiting import wait_until
 from harness.wire import Op, Wire
 
@@ -18,9 +18,9 @@ def own(new_server):
 
 @pytest.mark.parametrize("how", ["kill", "stop"])
 def test_a_session_survives_the_restart_of_the_server(own, how):
-    states, events = [], []
+    events = []
     with kazoo(own, timeout=20) as client:
-        client.add_listener(states.append)
+        states = record_states(client)
         session = client.client_id
         client.create("/e", b"mine", ephemeral=True)
         client.create("/n", b"1")
@@ -44,12 +44,14 @@ def test_a_session_survives_the_restart_of_the_server(own, how):
 def test_every_acknowledged_write_survives_kill(own):
     with kazoo(own) as client:
         client.create("/d")
-        written = []
+        written, states = [], record_states(client)
         for round_ in range(3):
             for number in range(100):
                 written.append(client.create(f"/d/{round_}-", str(number).encode(), sequence=True)[3:])
             own.kill()
+            wait_until(lambda: states[-1] == KazooState.SUSPENDED, "the client has noticed")
             own.start()
+            wait_until(lambda: states[-1] == KazooState.CONNECTED, "the client is back")
         assert sorted(client.get_children("/d")) == sorted(written)
         assert client.get(f"/d/{written[-1]}")[0] == b"99"
 

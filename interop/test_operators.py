@@ -122,10 +122,16 @@ def test_unknown_settings_give_warnings(new_server):
         assert any("WARN" in line and text in line for line in log.splitlines()), f"{text!r} in {log}"
 
 
+def warnings_of(server):
+    """Returns the warnings and errors in a server's log, except those about a machine that is too busy."""
+    lines = server.log.read_text().splitlines()
+    return [line for line in lines if re.search("WARN|ERROR", line) and "stood still" not in line]
+
+
 def test_a_good_configuration_needs_no_warning(new_server):
     server = new_server().start()
     server.stop()
-    assert "WARN" not in server.log.read_text() and "ERROR" not in server.log.read_text()
+    assert not warnings_of(server)
 
 
 def test_arguments_override_the_configuration(new_server):
@@ -192,7 +198,7 @@ def test_without_arguments(new_server):
     server.start()
     assert (server.data / "version-2/snapshot.0").exists()
     assert server.stop() == 0
-    assert "WARN" not in server.log.read_text(), server.log.read_text()
+    assert not warnings_of(server)
 
 
 def test_stop_and_start_on_the_same_port_at_once(new_server):
@@ -419,7 +425,8 @@ def test_shell_session_in_readme(new_server):
     server = new_server().start()
     first, *lines = readme_block("$ grevy zkcli")
     arguments = first.removeprefix("$ grevy ").replace("2181", str(server.port)).split()
-    shell = Terminal(grevy_binary(), *arguments)
+    # On a very busy machine, the first prompt would show the state CONNECTING.
+    shell = Terminal(grevy_binary(), *arguments, "-waitforconnection")
     commands = 0
     expected = []
     for line in [*lines, None]:

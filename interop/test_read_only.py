@@ -20,10 +20,16 @@ LOCAL = {"localSessionsEnabled": "true"}
 def ensemble(request, new_ensemble):
     """Three servers with server 3 as the leader, and some data."""
     ensemble = new_ensemble(*MIXES[request.param], config=LOCAL, properties=READ_ONLY).start_led_by(3)
+    await_quorum(ensemble)
     with open_session(ensemble.port(2)) as client:
         client.ok(Op.CREATE, records.create("/before", b"kept"))
     ensemble.await_same()
     return ensemble
+
+
+def await_quorum(ensemble):
+    """Waits until no server is read-only, as one is during a slow election."""
+    wait_until(lambda: all(ensemble.mode(sid) in ("leader", "follower") for sid in ensemble.ids), "all accept writes")
 
 
 def bring_back(ensemble):
@@ -32,6 +38,7 @@ def bring_back(ensemble):
 
 
 def agree(ensemble):
+    await_quorum(ensemble)
     with open_session(ensemble.port(2)) as client:
         # Make a transaction, because local sessions make none.
         client.ok(Op.SET_DATA, records.set_data("/before", b"kept"))

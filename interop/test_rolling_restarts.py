@@ -183,17 +183,19 @@ def test_kazoo_goes_on_through_ten_rolling_restarts(ensemble, request):
 
     for _ in range(10):
         for sid in ensemble.ids:
-            before = [writer.version for writer in writers]
             restart(ensemble, sid)
+            # One answer may be from before the restart.
+            before = [writer.version + 1 for writer in writers]
             wait_until(lambda before=before: go_on(before), "all clients go on")
     ends.set()
     for writer, result in zip(writers, running, strict=True):
         result.result()
-        assert writer.client.get(writer.path)[1].version == writer.version, "a request was lost, or took effect twice"
+        _, stat = writer.client.retry(writer.client.get, writer.path)
+        assert stat.version == writer.version, "a request was lost, or took effect twice"
 
     def counts() -> list[int]:
         return [int(fields(ensemble[sid].ask("srvr"), ": ")["Connections"]) - 1 for sid in ensemble.ids]
 
     wait_until(lambda: max(counts()) <= 2 * min(counts()), "no server has twice the clients of another", 60, 1)
-    wait_until(lambda: all(client.connected for client in clients), "all are connected")
-    assert [client.client_id[0] for client in clients] == sessions
+    for client, session in zip(clients, sessions, strict=True):
+        assert wait_until(lambda client=client: client.client_id, "the client is connected")[0] == session

@@ -9,7 +9,7 @@ import pytest
 from kazoo import exceptions as errors
 from kazoo import security
 from kazoo.client import KazooClient
-from kazoo.handlers.threading import KazooTimeoutError
+from kazoo.protocol.states import KeeperState
 from kazoo.security import ACL, Id
 
 from conftest import Launcher
@@ -21,6 +21,7 @@ from harness.java import run_java
 from harness.kazoos import kazoo
 from harness.paths import REPOSITORY
 from harness.server import Server, grevy_binary
+from harness.waiting import wait_until
 from harness.wire import Op, Wire
 
 SHELL_MAIN = "org.apache.zookeeper.ZooKeeperMain"
@@ -100,10 +101,10 @@ def test_lists_for_sasl_users_admit_only_them(open_server: Server, bob: KazooCli
 @pytest.mark.parametrize(("user", "password"), [("bob", "wrong"), ("nobody", "secret")])
 def test_wrong_credentials_are_refused(open_server: Server, user: str, password: str) -> None:
     client = KazooClient(hosts=open_server.address, **login(user, password))
-    # Kazoo's `start` reports a time-out if the login has failed before it looks.
-    with pytest.raises((errors.AuthFailedError, KazooTimeoutError)):
-        client.start(timeout=10)
-        client.get("/")
+    states: list[str] = []
+    client.add_listener(lambda _: states.append(client.client_state))
+    client.start_async()
+    wait_until(lambda: KeeperState.AUTH_FAILED in states, "the login is refused")
     client.stop()
     client.close()
 

@@ -15,6 +15,7 @@ from harness.certificates import Certificates
 from harness.commands import run_grevy
 from harness.jars import server_classpath
 from harness.java import run_checks, run_java
+from harness.kazoos import record_states
 from harness.paths import REPOSITORY
 from harness.ports import free_port
 from harness.records import Op
@@ -204,8 +205,7 @@ def test_renewed_certificates_disturb_nobody(new_server: Callable[..., Server], 
     config = certificates.server_config(port) | {"ssl.keyStore.location": str(own), "ssl.keyStore.password": None}
     server = new_server(config, kind="grevy").start()
     client = kazoo(port, certificates)
-    states: list[str] = []
-    client.add_listener(states.append)
+    states = record_states(client)
     assert shown() == first
     second = renew(2)
     wait_until(lambda: shown() == second, "new connections get the new certificate")

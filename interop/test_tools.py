@@ -11,6 +11,7 @@ import pytest
 from harness.java import run_checks
 from harness.server import grevy_binary
 from harness.terminal import Terminal
+from harness.waiting import wait_until
 
 
 def grevy(*arguments, server=None):
@@ -33,6 +34,15 @@ def used(new_server):
     for turn in range(12):
         ok("create", f"/app/{turn}", "x" * turn, "--parents", server=server)
         ok("set", f"/app/{turn}", "changed", server=server)
+        if turn == 1:
+            changed = server.zxid()
+
+    def has_snapshot() -> bool:
+        # The command's session makes transactions, which lead to the next snapshot.
+        ok("ls", "/", server=server)
+        return any(int(path.suffix[1:], 16) >= changed for path in server.data.glob("version-2/snapshot.*"))
+
+    wait_until(has_snapshot, "a snapshot has /app/1")
     ok("rm", "/app/7", server=server)
     export = ok("export", "/", server=server)
     status = json.loads(ok("status", "--output", "json", server=server))
@@ -90,7 +100,7 @@ def test_top_in_a_terminal(server):
 
 
 def test_pasted_lines_run_one_by_one(server):
-    shell = Terminal(grevy_binary(), "zkcli", "-server", server.address)
+    shell = Terminal(grevy_binary(), "zkcli", "-waitforconnection", "-server", server.address)
     shell.until(r"CONNECTED\) 0\] ")
     shell.paste("create /pasted one\nget /pasted")
     shell.until(r"Created /pasted\s+one\s")

@@ -28,6 +28,15 @@ def _handler(server):
     return _PatientHandler(server) if server.kind == "java" else SequentialThreadingHandler()
 
 
+def record_states(client: KazooClient) -> list[str]:
+    """Returns a list that gets the later states of a connected client."""
+    # `start` may return before listeners are told of the first connection. An answer comes after that.
+    client.exists("/")
+    states: list[str] = []
+    client.add_listener(states.append)
+    return states
+
+
 @contextlib.contextmanager
 def kazoo(server, chroot: str = "", timeout: float = 10.0, host: str = "127.0.0.1", **more):
     """Returns a connected client. It retries commands if the connection is lost."""

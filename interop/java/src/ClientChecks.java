@@ -446,9 +446,12 @@ public final class ClientChecks {
                     Checks.that(exists(own, root + "/e"), "the node is there");
                 }
                 Checks.equal(session, own.getSessionId());
+                // The old client would take its session back.
+                relay.refuse();
                 ZooKeeper taken = new ZooKeeper("127.0.0.1:" + port, 30_000, event -> {}, session, own.getSessionPasswd());
                 Checks.equal(session, taken.exists(root + "/e", false).getEphemeralOwner());
                 taken.close();
+                relay.mend();
                 Checks.eventually("the old client is told", () -> own.getState() == ZooKeeper.States.CLOSED);
                 Checks.equal(null, zk.exists(root + "/e", false));
             }

@@ -31,6 +31,11 @@ final class Relay implements AutoCloseable {
         sockets.clear();
     }
 
+    /** Keeps the present connections, and accepts no new ones. */
+    synchronized void refuse() {
+        cut = true;
+    }
+
     synchronized void mend() {
         cut = false;
     }
