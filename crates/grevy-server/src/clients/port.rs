@@ -198,7 +198,10 @@ fn local_name(listen: &Listen, address: IpAddr) -> Option<&str> {
 /// Writes the client port into a file.
 pub fn write_port_file(config: &Config, address: SocketAddr) {
     let path = port_file(config);
-    if let Err(error) = std::fs::write(&path, format!("{}\n", address.port())) {
+    // A waiting script must not find an empty file.
+    let unfinished = path.with_extension("port.tmp");
+    let written = std::fs::write(&unfinished, format!("{}\n", address.port()));
+    if let Err(error) = written.and_then(|()| std::fs::rename(&unfinished, &path)) {
         warn!(
             "cannot write the client port to {}: {error}",
             path.display()
