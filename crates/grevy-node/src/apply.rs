@@ -26,6 +26,8 @@ const SLICE: usize = if cfg!(debug_assertions) { 1 } else { 1024 };
 const STEP: usize = if SLICE < 32 { SLICE } else { 32 };
 /// Finding this many watchers takes about as long as a change.
 const WATCHERS: usize = 256;
+/// Following this many bytes of a deep path takes about as long as a change.
+const PATH: usize = 64;
 /// A whole transaction with its reply takes as long as this many changes of a long one, or longer.
 const TXN: usize = 4;
 /// Further changes in a slice while events are collected, so that even the smallest has a few transactions.
@@ -51,7 +53,7 @@ struct Committed<'a> {
 #[derive(Default)]
 struct Slice {
     changes: usize,
-    /// Further work for finding watchers, in changes.
+    /// Further work for finding znodes and watchers, in changes.
     finding: usize,
     /// The work for sending the events that are collected, in short events.
     waiting: Option<usize>,
@@ -73,7 +75,7 @@ struct Changed {
     long_record: Option<Vec<u8>>,
     /// Number of events, counted for each watcher.
     events: usize,
-    /// The work for finding their watchers, in changes.
+    /// The work for finding the znodes and their watchers, in changes.
     finding: usize,
 }
 
@@ -311,7 +313,7 @@ impl Node {
     }
 
     /// Applies a transaction, answers the request that caused it, and collects the events. Returns the
-    /// work for finding their watchers, in changes.
+    /// work for finding the znodes and their watchers, in changes.
     fn apply(
         &mut self,
         now: Now,
@@ -448,9 +450,10 @@ impl Node {
                     outcome: Outcome::Success,
                 }));
             }
+            let of_path = change.path.len() / PATH;
             let watchers = events.note(header.zxid, change, &self.config, watches, &mut self.noted);
-            finding += watchers / WATCHERS;
-            work.set(work.get() + watchers / WATCHERS);
+            finding += of_path + watchers / WATCHERS;
+            work.set(work.get() + of_path + watchers / WATCHERS);
         };
         let applied = loop {
             let tree = access.tree();

@@ -14,6 +14,9 @@ use grevy_proto::request::{Create, CreateMode, Delete, SetAcl, SetData};
 use grevy_proto::txn::{CreateKind, Txn};
 use grevy_proto::{Acl, Decode, ErrorCode, Id, OpCode, Reader, SessionId, Stat};
 
+/// Listing a multi's changes takes long if the reply has this many bytes.
+const LONG_REPLY: usize = 32 << 10;
+
 /// A change, and who asked for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Audited {
@@ -25,6 +28,45 @@ pub struct Audited {
     pub change: Change,
     /// Whether the change was made.
     pub outcome: Outcome,
+}
+
+/// One or many changes whose outcome is known.
+#[derive(Debug)]
+pub enum Answered {
+    /// One change.
+    Change(Audited),
+    /// The changes of a long multi.
+    Multi(Box<LongMulti>),
+}
+
+/// A long multi with its reply. Listing its changes takes milliseconds, in which nobody should wait.
+#[derive(Debug)]
+pub struct LongMulti {
+    request: OpenRequest,
+    reply: Box<[u8]>,
+}
+
+impl Answered {
+    /// Lists the changes.
+    pub fn changes(self) -> Vec<Audited> {
+        match self {
+            Self::Change(change) => alloc::vec![change],
+            Self::Multi(multi) => multi.changes(),
+        }
+    }
+}
+
+impl LongMulti {
+    /// Lists the changes.
+    pub fn changes(self) -> Vec<Audited> {
+        let changes = self.request.changes(Some(&self.reply), Outcome::Failure);
+        changes.collect()
+    }
+
+    /// Returns about how many bytes of memory the multi takes until its changes are listed.
+    pub fn memory(&self) -> usize {
+        self.request.record.len() + self.reply.len() + crate::auth::len(&self.request.ids)
+    }
 }
 
 /// Result of a change.
@@ -89,7 +131,7 @@ struct OpenRequest {
 #[derive(Debug, Default)]
 pub(crate) struct Audit {
     asked: VecDeque<OpenRequest>,
-    answered: Vec<Audited>,
+    answered: Vec<Answered>,
 }
 
 impl Audit {
@@ -118,32 +160,42 @@ impl Audit {
         if op.is_change()
             && let Some(asked) = self.asked.pop_front()
         {
+            if asked.op == OpCode::Multi && asked.made.is_none() && reply.len() >= LONG_REPLY {
+                let (request, reply) = (asked, reply.into());
+                let multi = Box::new(LongMulti { request, reply });
+                return self.answered.push(Answered::Multi(multi));
+            }
             let reply = (code == ErrorCode::Ok).then_some(reply);
             let otherwise = match code {
                 ErrorCode::ConnectionLoss => Outcome::Invoked,
                 _ => Outcome::Failure,
             };
-            asked.note(reply, otherwise, &mut self.answered);
+            let changes = asked.changes(reply, otherwise);
+            self.answered.extend(changes.map(Answered::Change));
         }
     }
 
     /// Takes the changes whose outcome is known.
-    pub(crate) fn take(&mut self) -> Vec<Audited> {
+    pub(crate) fn take(&mut self) -> Vec<Answered> {
         core::mem::take(&mut self.answered)
     }
 
     /// Takes all changes, because the client has left.
-    pub(crate) fn take_all(mut self) -> Vec<Audited> {
-        for asked in self.asked {
-            asked.note(None, Outcome::Invoked, &mut self.answered);
-        }
-        self.answered
+    pub(crate) fn take_all(self) -> Vec<Audited> {
+        let answered = self.answered.into_iter().flat_map(Answered::changes);
+        let asked = self.asked.into_iter();
+        let open = asked.flat_map(|asked| asked.changes(None, Outcome::Invoked));
+        answered.chain(open).collect()
     }
 }
 
 impl OpenRequest {
-    /// Adds the changes of this request. Without a `reply`, they have the outcome `otherwise`.
-    fn note(mut self, reply: Option<&[u8]>, otherwise: Outcome, into: &mut Vec<Audited>) {
+    /// Returns the changes of this request. Without a `reply`, they have the outcome `otherwise`.
+    fn changes(
+        mut self,
+        reply: Option<&[u8]>,
+        otherwise: Outcome,
+    ) -> impl Iterator<Item = Audited> + use<> {
         let (made, otherwise) = match self.made.take() {
             Some(made) => (Some(made), Outcome::Failure),
             None => (None, otherwise),
@@ -163,12 +215,12 @@ impl OpenRequest {
             None => (alloc::vec![self.change(None)], otherwise),
         };
         let Self { session, ids, .. } = self;
-        into.extend(changes.into_iter().map(|change| Audited {
+        changes.into_iter().map(move |change| Audited {
             session,
             ids: Some(ids.clone()),
             change,
             outcome,
-        }));
+        })
     }
 
     /// The change of a request that is no multi, or a multi as a whole.

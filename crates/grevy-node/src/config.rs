@@ -3,8 +3,9 @@
 use crate::auth::AuthConfig;
 use crate::dialect::Dialect;
 use core::time::Duration;
+use grevy_proto::acl::perms;
 use grevy_proto::{Id, ServerId};
-use grevy_tree::permission::AccessList;
+use grevy_tree::permission::{AccessList, Checker};
 use grevy_tree::prepare::PrepareConfig;
 
 /// A node's settings.
@@ -122,5 +123,11 @@ impl NodeConfig {
     /// Whether the list `acl` grants one of the permissions `perm` to a client with `ids`.
     pub fn permits(&self, acl: &AccessList, perm: i32, ids: &[Id]) -> bool {
         self.prepare.permits(acl, perm, ids)
+    }
+
+    /// Whether `acl` lets a client with `ids` read. `checker` serves all such checks with these identities.
+    #[inline]
+    pub(crate) fn may_read(&self, checker: &Checker, acl: &AccessList, ids: &[Id]) -> bool {
+        self.prepare.permits_by(checker, acl, perms::READ, ids)
     }
 }

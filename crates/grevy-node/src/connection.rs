@@ -35,7 +35,7 @@ pub use reason::CloseReason;
 pub use stats::ConnectionStats;
 pub(crate) use watching::{Frames, Lag};
 
-use crate::audit::{Audit, Audited};
+use crate::audit::{self, Audit, Audited};
 use crate::auth::{self, Exchange};
 use crate::config::NodeConfig;
 use crate::dialect::SpokenDialect;
@@ -241,6 +241,12 @@ impl Connection {
 
     /// Takes the changes for the audit log whose outcome is known.
     pub fn take_audited(&mut self) -> Vec<Audited> {
+        let answered = self.take_answered_changes().into_iter();
+        answered.flat_map(audit::Answered::changes).collect()
+    }
+
+    /// Like [`Connection::take_audited`], but leaves listing the changes of long multis to the caller.
+    pub fn take_answered_changes(&mut self) -> Vec<audit::Answered> {
         self.audit.as_mut().map_or(Vec::new(), |audit| audit.take())
     }
 

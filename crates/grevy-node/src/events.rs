@@ -26,7 +26,7 @@ use grevy_proto::Zxid;
 use grevy_proto::acl::perms;
 use grevy_proto::event::{EventType, encode_notification};
 use grevy_tree::Change;
-use grevy_tree::permission::AccessList;
+use grevy_tree::permission::{AccessList, Checker};
 use grevy_tree::watch::WatcherId;
 
 /// Bytes from which on a run takes no further events. A connection also sends so many copied bytes before it gets
@@ -75,7 +75,7 @@ struct Mark {
 
 impl Events {
     /// Records the watchers of a change that the transaction `zxid` makes. Returns the work for this, in
-    /// watchers that were found.
+    /// watchers that were looked at.
     pub(crate) fn note(
         &mut self,
         zxid: Zxid,
@@ -84,11 +84,9 @@ impl Events {
         watches: &impl Watches,
         noted: &mut Noted,
     ) -> usize {
-        let mut count = 0;
         watches.with(|table| {
-            let before = table.count();
+            let (before, examined) = (table.count(), table.examined());
             table.trigger_together(change.kind, change.path, &mut |watchers, kind, path| {
-                count += watchers.len();
                 noted.watched(kind, watchers.len());
                 let acl = match kind {
                     EventType::NodeChildrenChanged => change.parent_acl,
@@ -107,7 +105,8 @@ impl Events {
             });
             let spent = before - table.count();
             self.spent += spent;
-            count + spent * SPENT + table.most_compared(change.path) / COMPARED
+            let examined = table.examined().wrapping_sub(examined);
+            examined + spent * SPENT + table.most_compared(change.path) / COMPARED
         })
     }
 
@@ -182,7 +181,7 @@ impl Run {
         &self,
         (index, from): (usize, Mark),
         shared: Option<&Arc<SharedFrames>>,
-        config: &NodeConfig,
+        (config, checker): (&NodeConfig, &Checker),
         to: &mut Connection,
     ) -> usize {
         let (bytes, count) = match index.cmp(&from.run) {
@@ -190,7 +189,7 @@ impl Run {
             core::cmp::Ordering::Equal => (from.bytes, from.count),
             core::cmp::Ordering::Greater => (0, 0),
         };
-        let may_read = |acl| config.permits(acl, perms::READ, to.ids());
+        let may_read = |acl| config.may_read(checker, acl, to.ids());
         if count == self.count || !self.acl.as_deref().is_none_or(may_read) {
             return 0;
         }

@@ -9,7 +9,6 @@ use crate::watches::Watches;
 use alloc::borrow::Cow;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use grevy_proto::acl::perms;
 use grevy_proto::dialect::FEATURE_FLAGS;
 use grevy_proto::event::{EventType, encode_notification};
 use grevy_proto::multi::{MultiHeader, decode_read};
@@ -18,6 +17,7 @@ use grevy_proto::request::{PathOnly, Read, SetWatches, SetWatches2, WatchOf};
 use grevy_proto::{
     Decode, DecodeError, Encode, ErrorCode, Id, OpCode, Reader, SessionId, Xid, Zxid,
 };
+use grevy_tree::permission::Checker;
 use grevy_tree::watch::{CatchUp, WatchMode, WatcherId, WatcherType};
 use grevy_tree::{Tree, Znode};
 
@@ -127,7 +127,7 @@ pub fn answer<W: Watches>(
     let record_start = caller.output.len();
     let result = match result {
         Ok(()) if op == OpCode::Ping => Ok(()),
-        Ok(()) => record(caller, op, &mut reader, view),
+        Ok(()) => record(caller, &Checker::default(), op, &mut reader, view),
         Err(error) => Err(error.into()),
     };
     let code = match result {
@@ -240,6 +240,7 @@ impl From<DecodeError> for Failure {
 
 fn record<W: Watches>(
     caller: &mut Caller<'_>,
+    checker: &Checker,
     op: OpCode,
     reader: &mut Reader<'_>,
     view: View<'_, W>,
@@ -252,7 +253,7 @@ fn record<W: Watches>(
             }
             let znode = match view.tree.get(&path) {
                 Some(znode) => {
-                    check(caller, &znode, perms::READ, view)?;
+                    check(caller, checker, &znode, view)?;
                     Some(znode)
                 }
                 None => None,
@@ -269,7 +270,7 @@ fn record<W: Watches>(
             if let Some(told) = told {
                 return dialect::tell(caller, told);
             }
-            let znode = readable(caller, &path, view)?;
+            let znode = readable(caller, checker, &path, view)?;
             if path == FEATURE_FLAGS {
                 *caller.speaks = SpokenDialect::Misunderstood;
             }
@@ -280,7 +281,7 @@ fn record<W: Watches>(
         }
         OpCode::GetChildren | OpCode::GetChildren2 => {
             let Read { path, watch } = Read::decode(reader)?;
-            let znode = readable(caller, &path, view)?;
+            let znode = readable(caller, checker, &path, view)?;
             if watch {
                 add_watch(caller, &path, WatchMode::Child, view);
             }
@@ -305,16 +306,16 @@ fn record<W: Watches>(
         }
         OpCode::GetAllChildrenNumber => {
             let PathOnly { path } = PathOnly::decode(reader)?;
-            let znode = readable(caller, &path, view)?;
+            let znode = readable(caller, checker, &path, view)?;
             let count = i32::try_from(znode.descendant_count()).unwrap_or(i32::MAX);
             count.encode(caller.output);
         }
         OpCode::GetEphemerals => get_ephemerals(caller, reader, view)?,
         OpCode::MultiRead if *caller.speaks == SpokenDialect::Keeper => {
-            dialect::multi_read(caller, reader, view)?
+            dialect::multi_read(caller, checker, reader, view)?
         }
-        OpCode::MultiRead => multi_read(caller, reader, view)?,
-        op if dialect::is_read(op) => dialect::answer(caller, op, reader, view)?,
+        OpCode::MultiRead => multi_read(caller, checker, reader, view)?,
+        op if dialect::is_read(op) => dialect::answer(caller, checker, op, reader, view)?,
         OpCode::AddWatch => {
             let WatchOf { path, kind } = WatchOf::decode(reader)?;
             let mode = WatchMode::from_wire(kind).ok_or(ErrorCode::MarshallingError)?;
@@ -359,22 +360,23 @@ fn get_data<'t>(znode: &Znode<'t>) -> GetDataResponse<'t> {
 #[inline]
 fn readable<'t, W>(
     caller: &Caller<'_>,
+    checker: &Checker,
     path: &str,
     view: View<'t, W>,
 ) -> Result<Znode<'t>, ErrorCode> {
     let znode = view.tree.get(path).ok_or(ErrorCode::NoNode)?;
-    check(caller, &znode, perms::READ, view)?;
+    check(caller, checker, &znode, view)?;
     Ok(znode)
 }
 
 #[inline]
 fn check<W>(
     caller: &Caller<'_>,
+    checker: &Checker,
     znode: &Znode<'_>,
-    perm: i32,
     view: View<'_, W>,
 ) -> Result<(), ErrorCode> {
-    match view.config.permits(znode.access(), perm, caller.ids) {
+    match view.config.may_read(checker, znode.access(), caller.ids) {
         true => Ok(()),
         false => Err(ErrorCode::NoAuth),
     }
@@ -420,6 +422,7 @@ fn get_ephemerals<W>(
 /// Answers each read with a result of its own, all from one state.
 fn multi_read<W>(
     caller: &mut Caller<'_>,
+    checker: &Checker,
     reader: &mut Reader<'_>,
     view: View<'_, W>,
 ) -> Result<(), Failure> {
@@ -438,7 +441,7 @@ fn multi_read<W>(
             if caller.output.len() - start > view.config.output_limit {
                 return Err(ErrorCode::MarshallingError.into());
             }
-            answer_part(caller, *op, &read.path, view);
+            answer_part(caller, checker, *op, &read.path, view);
         }
         if group.len() < AT_ONCE {
             break;
@@ -449,8 +452,14 @@ fn multi_read<W>(
 }
 
 /// Appends the result of one read of a multiRead.
-fn answer_part<W>(caller: &mut Caller<'_>, op: OpCode, path: &str, view: View<'_, W>) {
-    match readable(caller, path, view) {
+fn answer_part<W>(
+    caller: &mut Caller<'_>,
+    checker: &Checker,
+    op: OpCode,
+    path: &str,
+    view: View<'_, W>,
+) {
+    match readable(caller, checker, path, view) {
         Ok(znode) => {
             MultiHeader::result(op).encode(caller.output);
             match op {
@@ -491,13 +500,14 @@ pub(crate) fn restore_watches<W: Watches>(
     view: View<'_, W>,
     miss: &mut dyn FnMut(EventType, &str),
 ) {
+    let checker = Checker::default();
     let mut look = |path: &str| {
         let znode = view.tree.get(path)?;
         let stat = znode.persisted();
         Some(CatchUp {
             mzxid: stat.mzxid,
             pzxid: stat.pzxid,
-            readable: view.config.permits(znode.access(), perms::READ, ids),
+            readable: view.config.may_read(&checker, znode.access(), ids),
         })
     };
     let SetWatches2 {

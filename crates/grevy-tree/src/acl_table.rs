@@ -4,9 +4,11 @@ use crate::index::{Index, shorten};
 use crate::long_lists::LongLists;
 use crate::permission::{self, AccessList};
 use crate::znode::AclId;
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::hash::BuildHasher;
+use core::ops::Range;
 use foldhash::quality::FixedState;
 use grevy_proto::acl::perms;
 use grevy_proto::{Acl, Id};
@@ -22,6 +24,9 @@ pub(crate) struct AclTable {
     by_list: Index,
     vacant: Vec<u32>,
     seed: u64,
+    /// The number of lists whose content is known.
+    known: usize,
+    listing: Listing,
     /// Long lists that were built for the present transaction.
     pub(crate) lent: Option<LongLists>,
     /// The lists for [`OPEN`] and for unknown ones.
@@ -39,6 +44,24 @@ struct SharedList {
     is_public: bool,
 }
 
+/// A walk over the lists that the table had at one moment.
+#[derive(Default)]
+struct Listing {
+    /// The numbers that are still to come.
+    ahead: Range<u32>,
+    /// The earlier list of each number that has changed since that moment.
+    earlier: BTreeMap<u32, Option<Arc<AccessList>>>,
+}
+
+impl Listing {
+    /// Remembers the list that a number has before it changes.
+    fn preserve(&mut self, number: u32, list: Option<&Arc<AccessList>>) {
+        if self.ahead.contains(&number) {
+            self.earlier.entry(number).or_insert_with(|| list.cloned());
+        }
+    }
+}
+
 impl AclTable {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
@@ -46,6 +69,8 @@ impl AclTable {
             by_list: Index::default(),
             vacant: Vec::new(),
             seed,
+            known: 0,
+            listing: Listing::default(),
             lent: None,
             open: Arc::new(AccessList::new(permission::OPEN.to_vec(), seed)),
             nobody: Arc::new(AccessList::new(permission::NOBODY.to_vec(), seed)),
@@ -82,6 +107,7 @@ impl AclTable {
     }
 
     fn add(&mut self, list: Option<Arc<AccessList>>, hash: u32) -> u32 {
+        self.known += usize::from(list.is_some());
         let entry = SharedList {
             is_public: list.as_deref().is_some_and(|list| is_public(list)),
             list,
@@ -90,6 +116,7 @@ impl AclTable {
         };
         match self.vacant.pop() {
             Some(number) => {
+                self.listing.preserve(number, None);
                 self.entries[number as usize - 1] = entry;
                 number
             }
@@ -118,6 +145,8 @@ impl AclTable {
             return;
         }
         let list = entry.list.take();
+        self.known -= usize::from(list.is_some());
+        self.listing.preserve(number, list.as_ref());
         if let Some(lent) = &mut self.lent {
             lent.retire(list);
         }
@@ -153,10 +182,28 @@ impl AclTable {
             .any(|entry| entry.users > 0 && entry.list.is_none())
     }
 
-    /// All lists whose content is known, with their numbers in snapshots.
-    pub(crate) fn known(&self) -> impl Iterator<Item = (AclId, Arc<AccessList>)> {
-        let entries = self.entries.iter().zip(1..);
-        entries.filter_map(|(entry, number)| Some((id(number), entry.list.clone()?)))
+    /// Starts a listing of the present lists, which later changes do not affect. Returns the number of lists whose
+    /// content is known.
+    pub(crate) fn start_listing(&mut self) -> usize {
+        self.end_listing();
+        self.listing.ahead = 1..self.entries.len() as u32 + 1;
+        self.known
+    }
+
+    /// Ends the listing, however far it is.
+    pub(crate) fn end_listing(&mut self) {
+        self.listing = Listing::default();
+    }
+
+    /// Returns the next numbers of the listing as snapshots have them, each with its list if that was known.
+    pub(crate) fn listed(
+        &mut self,
+    ) -> impl ExactSizeIterator<Item = (AclId, Option<Arc<AccessList>>)> {
+        let Listing { ahead, earlier } = &mut self.listing;
+        ahead.map(|number| {
+            let present = || self.entries[number as usize - 1].list.clone();
+            (id(number), earlier.remove(&number).unwrap_or_else(present))
+        })
     }
 }
 
@@ -198,10 +245,34 @@ mod tests {
         assert!(table.is_unknown(unknown) && table.has_unknown() && !table.is_unknown(open));
         assert_eq!(**table.list(unknown), permission::NOBODY);
         assert_eq!(table.intern(&[Acl::READ]), 3);
-        assert!(table.known().map(|(id, _)| id).eq([AclId(2), AclId(3)]));
+        assert_eq!(table.start_listing(), 2);
+        let known = table.listed().filter_map(|(id, list)| list.and(Some(id)));
+        assert!(known.eq([AclId(2), AclId(3)]));
         table.release(unknown);
         assert!(!table.has_unknown());
         assert_eq!(id(open), AclId(2));
+    }
+
+    #[test]
+    fn a_listing_shows_no_later_change() {
+        let list = |perms| [Acl { perms, ..Acl::READ }];
+        let mut table = AclTable::new(1);
+        let [first, vacant, replaced, removed] = [1, 2, 3, 4].map(|n| table.intern(&list(n)));
+        table.release(vacant);
+        assert_eq!(table.start_listing(), 3);
+        assert_eq!(table.listed().next().unwrap().0, id(first));
+        assert_eq!(table.intern(&list(5)), vacant);
+        table.intern(&list(6));
+        for perms in [7, 8] {
+            table.release(replaced);
+            assert_eq!(table.intern(&list(perms)), replaced);
+        }
+        table.release(removed);
+        table.release(first);
+        let rest = table.listed().map(|(_, list)| Some(list?[0].perms));
+        assert!(rest.eq([None, Some(3), Some(4)]));
+        assert!(table.listing.earlier.is_empty());
+        assert_eq!(table.start_listing(), 3);
     }
 
     #[test]

@@ -22,6 +22,8 @@ use grevy_proto::{ErrorCode, SessionId, Stat, StatPersisted, Zxid};
 
 /// Longest path at which a half applied transaction is looked for, in bytes.
 const LONGEST: usize = 1024;
+/// Bytes of paths after which a slice deletes no further znodes that its transaction does not list.
+const UNLISTED: usize = 64 << 10;
 
 /// The result of an applied transaction, as its reply needs it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -384,10 +386,13 @@ impl Tree {
         changes: Changes<'_>,
     ) -> bool {
         let others = self.ephemeral_znodes(header.session, progress.next_other);
-        let others: Vec<_> = others
-            .take(most)
-            .map(|znode| (znode.number(), znode.path()))
-            .collect();
+        let mut bytes = 0;
+        let with_path = |znode: Znode<'_>| {
+            let path = (bytes < UNLISTED).then(|| znode.path())?;
+            bytes += path.len();
+            Some((znode.number(), path))
+        };
+        let others: Vec<_> = others.take(most).map_while(with_path).collect();
         if progress.lacked_one || !others.is_empty() {
             self.hindsight.forget(header.zxid);
         }

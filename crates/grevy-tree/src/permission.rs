@@ -3,10 +3,12 @@
 //!
 //! The connection authenticates the client and passes its identities as a list of [`Id`]s.
 
+mod checker;
 mod ip;
 mod list;
 mod name;
 
+pub use checker::Checker;
 pub use list::AccessList;
 pub(crate) use list::{LONG, NOBODY, OPEN};
 

@@ -1,12 +1,17 @@
 //! Quotas: limits and usage of subtrees, kept in znodes below `/zookeeper/quota`.
 //! Source: `Quotas`, `StatsTrack`, `PathTrie`, `DataTree.updateQuotaStat`.
 
+mod paths;
+mod text;
+
+pub(crate) use paths::Quotas;
+pub use text::StatsTrack;
+pub(crate) use text::{added, limits_in, read_part, usage_in};
+
 use crate::tree::Tree;
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
-use alloc::string::String;
-use core::fmt::{self, Write};
+use alloc::collections::BTreeSet;
+use alloc::string::{String, ToString};
 use core::ops::Bound;
 
 pub(crate) const QUOTA: &str = "/zookeeper/quota";
@@ -50,7 +55,8 @@ pub struct QuotaUsage {
 impl Tree {
     /// Returns the quota that applies to a path: that of the znode itself or its nearest ancestor.
     pub fn quota(&self, path: &str) -> Option<Quota<'_>> {
-        self.quotas.nearest(path).map(|path| self.describe(path))
+        let subject = self.quotas.paths().get(self.quotas.nearest(path)?)?;
+        Some(self.describe(subject))
     }
 
     /// Returns all quotas, in order of their paths.
@@ -61,30 +67,22 @@ impl Tree {
     /// Returns the quotas whose paths come after this one, in order.
     pub fn quotas_after(&self, path: &str) -> impl Iterator<Item = Quota<'_>> + use<'_> {
         let later = (Bound::Excluded(path), Bound::Unbounded);
-        let paths = self.quotas.0.range::<str, _>(later);
+        let paths = self.quotas.paths().range::<str, _>(later);
         paths.map(|path| self.describe(path))
     }
 
     fn describe<'a>(&'a self, path: &'a str) -> Quota<'a> {
-        let track = |name| {
-            let id = self.find(&format!("{QUOTA}{path}{name}"))?;
-            Some(StatsTrack::parse(self.arena.data(id)))
-        };
-        let limits = track(LIMITS).unwrap_or_default();
-        let limit = |key| Some(limits.get(key)).filter(|&limit| limit > -1);
+        let usage = self.find(&usage_path(path));
         Quota {
             path,
-            limits: QuotaLimits {
-                count: limit(StatsTrack::COUNT),
-                bytes: limit(StatsTrack::BYTES),
-                count_hard: limit(StatsTrack::COUNT_HARD),
-                bytes_hard: limit(StatsTrack::BYTES_HARD),
-            },
-            usage: track(USAGE).map(|usage| QuotaUsage {
-                count: usage.get(StatsTrack::COUNT),
-                bytes: usage.get(StatsTrack::BYTES),
-            }),
+            limits: self.limits(path),
+            usage: usage.map(|id| usage_in(self.arena.data(id))),
         }
+    }
+
+    fn limits(&self, subject: &str) -> QuotaLimits {
+        let id = self.find(&limits_path(subject));
+        limits_in(id.and_then(|id| self.arena.data(id)))
     }
 
     /// Updates quotas after a create: counts the new znode, and fills it if it is a usage znode.
@@ -98,29 +96,26 @@ impl Tree {
     /// Adds to the usage of the quota that applies to `path`. Changes only the usage znode's data,
     /// without a new version or an event: each server does this for itself.
     pub(crate) fn add_usage(&mut self, path: &str, bytes: i64, count: i64) {
-        // Most servers have no quotas.
         let Some(subject) = self.quotas.nearest(path) else {
             return;
         };
-        let Some(id) = self.find(&format!("{QUOTA}{subject}{USAGE}")) else {
+        let Some(id) = self.find(&usage_path(subject)) else {
             return;
         };
-        let mut usage = StatsTrack::parse(self.arena.data(id));
-        for (key, change) in [(StatsTrack::COUNT, count), (StatsTrack::BYTES, bytes)] {
-            usage.set(key, usage.get(key).wrapping_add(change));
+        let (usage, text) = added(self.arena.data(id), count, bytes);
+        self.store_usage(id, &text);
+        if count <= 0 && bytes <= 0 || self.exceeded.contains(subject) {
+            return;
         }
-        let quota = self.find(&format!("{QUOTA}{subject}{LIMITS}"));
-        let limits = StatsTrack::parse(quota.and_then(|id| self.arena.data(id)));
-        let exceeds = |more: i64, used: &str, hard: &str| {
-            let limit = [hard, used].map(|key| limits.get(key));
-            let limit = limit.into_iter().find(|&limit| limit > -1);
-            more > 0 && limit.is_some_and(|limit| usage.get(used) > limit)
+        let limits = self.limits(subject);
+        let exceeds = |more: i64, used: i64, limit: Option<i64>| {
+            more > 0 && limit.is_some_and(|limit| used > limit)
         };
-        let exceeded = exceeds(count, StatsTrack::COUNT, StatsTrack::COUNT_HARD)
-            || exceeds(bytes, StatsTrack::BYTES, StatsTrack::BYTES_HARD);
-        let exceeded = exceeded.then(|| Box::from(subject));
-        self.exceeded.extend(exceeded);
-        self.store_usage(id, &usage);
+        if exceeds(count, usage.count, limits.count_hard.or(limits.count))
+            || exceeds(bytes, usage.bytes, limits.bytes_hard.or(limits.bytes))
+        {
+            self.exceeded.insert(subject.into());
+        }
     }
 
     /// Returns the paths of quotas that a create or a setData has exceeded since the last call.
@@ -131,14 +126,14 @@ impl Tree {
     /// Recounts the usage of all quotas.
     pub(crate) fn recount_all(&mut self) {
         let quotas = core::mem::take(&mut self.quotas);
-        for subject in &quotas.0 {
+        for subject in quotas.paths() {
             self.recount(subject);
         }
         self.quotas = quotas;
     }
 
     fn recount(&mut self, subject: &str) {
-        let Some(id) = self.find(&format!("{QUOTA}{subject}{USAGE}")) else {
+        let Some(id) = self.find(&usage_path(subject)) else {
             return;
         };
         let mut usage = StatsTrack::default();
@@ -152,61 +147,23 @@ impl Tree {
         };
         usage.set(StatsTrack::COUNT, count);
         usage.set(StatsTrack::BYTES, bytes);
-        self.store_usage(id, &usage);
+        self.store_usage(id, &usage.to_string());
     }
 
-    fn store_usage(&mut self, id: u32, usage: &StatsTrack) {
+    fn store_usage(&mut self, id: u32, text: &str) {
         self.preserve(id);
-        self.replace_data(id, Some(format!("{usage}").as_bytes()));
+        self.replace_data(id, Some(text.as_bytes()));
     }
 }
 
-/// The paths that have a quota, which is a limits znode.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Quotas(BTreeSet<Box<str>>);
+/// Returns the path of the limits znode for a quota on `subject`.
+pub(crate) fn limits_path(subject: &str) -> String {
+    [QUOTA, subject, LIMITS].concat()
+}
 
-impl Quotas {
-    /// Records a new znode.
-    pub(crate) fn created(&mut self, path: &str) {
-        if let Some(subject) = limits_of(path) {
-            self.0.insert(subject.into());
-        }
-    }
-
-    /// Records that a znode was deleted.
-    pub(crate) fn deleted(&mut self, path: &str) {
-        if let Some(subject) = limits_of(path) {
-            self.0.remove(subject);
-        }
-    }
-
-    /// Returns the longest of these paths that is `path` or its ancestor. Deep paths need no more
-    /// lookups than flat ones. Between an ancestor and `path`, the order has only paths that begin
-    /// with the ancestor. So all ancestors are within the part that `path` shares with the path
-    /// before it.
-    pub(crate) fn nearest(&self, mut path: &str) -> Option<&str> {
-        loop {
-            let upto = (Bound::Unbounded, Bound::Included(path));
-            let before: &str = self.0.range::<str, _>(upto).next_back()?;
-            let pairs = before.bytes().zip(path.bytes());
-            let common = pairs.take_while(|(a, b)| a == b).count();
-            let is_whole = |path: &str| matches!(path.as_bytes().get(common), None | Some(b'/'));
-            if common == before.len() && is_whole(path) {
-                return Some(before);
-            }
-            let end = match is_whole(path) {
-                true => common,
-                false => path.as_bytes()[..common].iter().rposition(|b| *b == b'/')?,
-            };
-            path = &path[..end];
-        }
-    }
-
-    /// Whether no path has a quota.
-    #[cfg(test)]
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
+/// Returns the path of the usage znode for a quota on `subject`.
+pub(crate) fn usage_path(subject: &str) -> String {
+    [QUOTA, subject, USAGE].concat()
 }
 
 /// Returns the path that a limits znode is for; `None` for any other znode. The root cannot have a
@@ -229,109 +186,9 @@ fn subject<'a>(path: &'a str, name: &str) -> Option<&'a str> {
     subject.starts_with('/').then_some(subject)
 }
 
-/// Longest part of a limits or usage znode's data that is read, in bytes. It is read with each
-/// change below the quota. All four numbers need 125 bytes at most.
-const LONGEST: usize = 256;
-
-/// The numbers in a limits or usage znode's data, by name: `count=5,bytes=10`. Further numbers
-/// follow as in `count=5,bytes=10=;byteHardLimit=20;countHardLimit=10`: the stray `=` hides them
-/// from parsers of 3.4. Source: `StatsTrack`.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct StatsTrack {
-    values: BTreeMap<Box<str>, i64>,
-}
-
-impl StatsTrack {
-    /// Key for the number of znodes.
-    pub const COUNT: &str = "count";
-    /// Key for the bytes of data.
-    pub const BYTES: &str = "bytes";
-    /// Key for the enforced limit on znodes.
-    pub const COUNT_HARD: &str = "countHardLimit";
-    /// Key for the enforced limit on bytes of data.
-    pub const BYTES_HARD: &str = "byteHardLimit";
-
-    /// Parses a znode's data. Clients may write anything there: entries that are not a name with a
-    /// number are skipped, and so is everything after the first 256 bytes.
-    pub fn parse(data: Option<&[u8]>) -> Self {
-        let data = data.unwrap_or_default();
-        let text = String::from_utf8_lossy(&data[..data.len().min(LONGEST)]);
-        let mut values = BTreeMap::new();
-        for pair in text.split([',', ';']) {
-            let mut parts = pair.split('=');
-            let (Some(key), Some(value)) = (parts.next(), parts.next()) else {
-                continue;
-            };
-            let value = if value.is_empty() { "-1" } else { value };
-            if let Ok(value) = value.parse() {
-                values.insert(key.into(), value);
-            }
-        }
-        Self { values }
-    }
-
-    /// Returns a number; -1 if it is missing.
-    pub fn get(&self, key: &str) -> i64 {
-        self.values.get(key).copied().unwrap_or(-1)
-    }
-
-    /// Sets a number.
-    pub fn set(&mut self, key: &str, value: i64) {
-        self.values.insert(key.into(), value);
-    }
-}
-
-/// Writes count and bytes first, even if missing, then the others in order of their names.
-impl fmt::Display for StatsTrack {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "count={},bytes={}",
-            self.get(Self::COUNT),
-            self.get(Self::BYTES)
-        )?;
-        let rest = self.values.iter();
-        let rest = rest.filter(|(key, _)| !matches!(&***key, Self::COUNT | Self::BYTES));
-        for (n, (key, value)) in rest.enumerate() {
-            if n == 0 {
-                f.write_char('=')?;
-            }
-            write!(f, ";{key}={value}")?;
-        }
-        Ok(())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use alloc::string::ToString;
-
-    #[test]
-    fn texts() {
-        for (text, written) in [
-            ("", "count=-1,bytes=-1"),
-            ("count=5,bytes=10", "count=5,bytes=10"),
-            ("bytes=10,count=5", "count=5,bytes=10"),
-            ("count=,bytes=10", "count=-1,bytes=10"),
-            (
-                "count=1,bytes=2=;countHardLimit=10;byteHardLimit=20",
-                "count=1,bytes=2=;byteHardLimit=20;countHardLimit=10",
-            ),
-            ("count=1;;bytes=2,", "count=1,bytes=2"),
-            ("count=x,bytes=2", "count=-1,bytes=2"),
-            ("nonsense", "count=-1,bytes=-1"),
-            ("zebra=1", "count=-1,bytes=-1=;zebra=1"),
-        ] {
-            let track = StatsTrack::parse(Some(text.as_bytes()));
-            assert_eq!(track.to_string(), written, "{text}");
-        }
-        assert_eq!(StatsTrack::parse(None), StatsTrack::default());
-        assert_eq!(
-            StatsTrack::parse(Some(b"\xff=\xff,count=3")).get("count"),
-            3
-        );
-    }
 
     #[test]
     fn subjects() {
@@ -345,43 +202,5 @@ mod tests {
         ] {
             assert_eq!((limits_of(path), usage_of(path)), (limits, usage), "{path}");
         }
-    }
-
-    #[test]
-    fn the_nearest_ancestor_counts() {
-        let mut quotas = Quotas::default();
-        assert_eq!(quotas.nearest("/a"), None);
-        for path in ["/a", "/a/b/c"] {
-            quotas.created(&format!("{QUOTA}{path}{LIMITS}"));
-        }
-        for (path, expected) in [
-            ("/a", Some("/a")),
-            ("/a/b", Some("/a")),
-            ("/a/b/c", Some("/a/b/c")),
-            ("/a/b/c/d", Some("/a/b/c")),
-            ("/ab", None),
-            ("/", None),
-            ("", None),
-        ] {
-            assert_eq!(quotas.nearest(path), expected, "{path}");
-        }
-        // Add paths that sort next to each other but are not related.
-        for path in ["/a/b-c", "/a/b/c/d/e", "/a/b/ca"] {
-            quotas.created(&format!("{QUOTA}{path}{LIMITS}"));
-        }
-        for (path, expected) in [
-            ("/a/b/x", Some("/a")),
-            ("/a/b/d/x", Some("/a")),
-            ("/a/b/c/d/f/g", Some("/a/b/c")),
-            ("/a/b/c/d/e/f", Some("/a/b/c/d/e")),
-            ("/a/b/c/d/ef", Some("/a/b/c")),
-            ("/a/b/cab", Some("/a")),
-            ("/a/é", Some("/a")),
-            ("/b", None),
-        ] {
-            assert_eq!(quotas.nearest(path), expected, "{path}");
-        }
-        quotas.deleted(&format!("{QUOTA}/a/b/c{LIMITS}"));
-        assert_eq!(quotas.nearest("/a/b/c"), Some("/a"));
     }
 }

@@ -7,13 +7,10 @@
 //! This module writes a snapshot's body: sessions, access control lists, znodes. The file around it
 //! is written elsewhere.
 
-use crate::acl_table;
+use crate::acl_table::{self, AclTable};
 use crate::arena::{Arena, NO_PARENT};
-use crate::permission::AccessList;
 use crate::tree::Tree;
-use crate::znode::AclId;
 use alloc::boxed::Box;
-use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 use grevy_proto::{Encode, Zxid};
@@ -45,11 +42,9 @@ impl Tree {
             session.encode(&mut head);
             timeout.encode(&mut head);
         }
-        let lists: Vec<_> = self.acls.known().collect();
-        (lists.len() as i32).encode(&mut head);
+        (self.acls.start_listing() as i32).encode(&mut head);
         self.snapshot = Some(Box::new(Progress {
             head,
-            lists: lists.into_iter(),
             written: vec![0; self.arena.end().div_ceil(64) as usize],
             end: self.arena.end(),
             cursor: 0,
@@ -72,7 +67,7 @@ impl Tree {
             return false;
         };
         let full = out.len() + FULL;
-        if progress.write_head(full, out) {
+        if progress.write_head(full, &mut self.acls, out) {
             return true;
         }
         out.append(&mut progress.buffer);
@@ -97,6 +92,7 @@ impl Tree {
 
     /// Abandons the snapshot in progress.
     pub fn abandon_snapshot(&mut self) {
+        self.acls.end_listing();
         self.snapshot = None;
     }
 }
@@ -105,8 +101,6 @@ impl Tree {
 pub(crate) struct Progress {
     /// The sessions and the number of lists, until they are written.
     head: Vec<u8>,
-    /// The access control lists that are not written yet.
-    lists: vec::IntoIter<(AclId, Arc<AccessList>)>,
     /// A bit for each id below `end`: its znode is written, or was created meanwhile. If a znode is
     /// written, its ancestors are, too.
     written: Vec<u64>,
@@ -134,15 +128,19 @@ impl Progress {
     }
 
     /// Writes what comes before the znodes, until `out` has `full` bytes. Returns whether lists are left.
-    fn write_head(&mut self, full: usize, out: &mut Vec<u8>) -> bool {
+    fn write_head(&mut self, full: usize, acls: &mut AclTable, out: &mut Vec<u8>) -> bool {
         out.append(&mut self.head);
+        let mut places = acls.listed().take(MOST_PLACES as usize);
         while out.len() < full
-            && let Some((id, list)) = self.lists.next()
+            && let Some((id, list)) = places.next()
         {
-            id.0.encode(out);
-            (**list).encode(out);
+            if let Some(list) = list {
+                id.0.encode(out);
+                (**list).encode(out);
+            }
         }
-        self.lists.len() > 0
+        drop(places);
+        acls.listed().len() > 0
     }
 
     /// Writes up to `max` znodes, and a few more if ancestors are missing. Stops after the znode with which

@@ -124,6 +124,8 @@ pub struct WatchTable {
     entries: usize,
     /// Bytes of the shares of all watchers that are [leaving](Leaving).
     leaving: usize,
+    /// The number of entries that changes have looked at.
+    examined: usize,
 }
 
 impl WatchTable {
@@ -140,6 +142,7 @@ impl WatchTable {
             persistent: HashMap::with_hasher(hasher),
             entries: 0,
             leaving: 0,
+            examined: 0,
         }
     }
 
@@ -147,6 +150,11 @@ impl WatchTable {
     /// and one for children.
     pub fn count(&self) -> usize {
         self.in_data_table + self.in_child_table
+    }
+
+    /// Counts the watches that changes have looked at, also those that got no event. The number wraps around.
+    pub fn examined(&self) -> usize {
+        self.examined
     }
 
     /// Sets a watch. Returns `false` if it was already set.
@@ -244,7 +252,9 @@ impl WatchTable {
         let mut hearers = Vec::new();
         let mut lists = 0;
         for id in self.paths.recursive_above(path) {
-            append_watchers(self.paths.watches(id), RECURSIVE, &mut hearers);
+            let watches = self.paths.watches(id);
+            self.examined = self.examined.wrapping_add(watches.as_slice().len());
+            append_watchers(watches, RECURSIVE, &mut hearers);
             lists += 1;
         }
         if let Some(id) = self.paths.find(path) {
@@ -271,10 +281,18 @@ impl WatchTable {
     /// Adds the path's watchers with a mode in `wanted` to `hearers`, and removes those of the
     /// watches that fire once. Returns whether there are such watchers.
     fn fire(&mut self, id: PathId, wanted: Modes, hearers: &mut Vec<WatcherId>) -> bool {
-        let found = append_watchers(self.paths.watches(id), wanted, hearers);
+        let watches = self.paths.watches(id);
+        if !watches.may_have(wanted) {
+            return false;
+        }
+        self.examined = self.examined.wrapping_add(watches.as_slice().len());
+        let found = append_watchers(watches, wanted, hearers);
         let spent = found & (DATA | CHILD);
         if spent != 0 {
             self.spend(id, spent);
+        } else if found == 0 {
+            // The next change then knows at once that these watches are gone.
+            self.paths.watches_mut(id).drop_empty();
         }
         found != 0
     }

@@ -15,12 +15,12 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use grevy_proto::acl::perms;
 use grevy_proto::event::{EventType, encode_notification};
 use grevy_proto::missed::{Missed, MissedEvent, QUESTION};
 use grevy_proto::reply::{ReplyHeader, encode_reply};
 use grevy_proto::request::SetWatches2;
 use grevy_proto::{Decode, Encode, ErrorCode, OpCode, Reader, Xid, Zxid};
+use grevy_tree::permission::Checker;
 use grevy_tree::watch::WatchMode;
 
 /// Bytes of memory for each byte of a request while it waits, if its paths are short.
@@ -129,13 +129,14 @@ impl Connection {
         let events = events.filter(|_| hindsight.reaches(back.since));
         let is_known = events.is_some();
         let mut events = events.unwrap_or_default();
+        let checker = Checker::default();
         events.retain(|event| {
             let (list, parent_list) = hindsight.lists(event.zxid, event.number);
             let list = match event.kind {
                 EventType::NodeChildrenChanged => parent_list,
                 _ => list,
             };
-            view.config.permits(list, perms::READ, &self.ids)
+            view.config.may_read(&checker, list, &self.ids)
         });
         let before = self.output.len();
         // A client also counts an event of a persistent watch for its other watches.

@@ -17,6 +17,7 @@ use alloc::vec::Vec;
 use core::cell::{Cell, RefCell};
 use grevy_proto::SessionId;
 use grevy_tree::Tree;
+use grevy_tree::permission::Checker;
 use grevy_tree::watch::WatcherId;
 
 /// Number of watchers from which on events are collected. Small in builds with assertions, so that simulations often collect.
@@ -186,10 +187,10 @@ impl Waiting {
     fn tell(&mut self, client: ClientId, config: &NodeConfig, to: &mut Connection) {
         let watcher = WatcherId(client.0);
         let from = self.told.get(&watcher).copied().unwrap_or_default();
-        let mut watches = false;
+        let (mut watches, checker) = (false, Checker::default());
         for (index, run) in self.events.runs.iter().enumerate().skip(from.run) {
             if run.watchers.binary_search(&watcher).is_ok() {
-                run.send((index, from), None, config, to);
+                run.send((index, from), None, (config, &checker), to);
                 watches = true;
             }
         }

@@ -11,12 +11,12 @@ use crate::connection::View;
 use crate::dialect::{SpokenDialect, Told};
 use crate::watches::Watches;
 use alloc::vec::Vec;
-use grevy_proto::acl::perms;
 use grevy_proto::dialect::{FilteredList, Kind, ListWithStatAndData, Recursive, judge};
 use grevy_proto::multi::MultiHeader;
 use grevy_proto::reply::GetDataResponse;
 use grevy_proto::request::{Check, Read};
 use grevy_proto::{Decode, DecodeError, Encode, ErrorCode, OpCode, Reader, Stat};
+use grevy_tree::permission::Checker;
 use grevy_tree::watch::WatchMode;
 use grevy_tree::{EphemeralType, Znode};
 
@@ -60,6 +60,7 @@ pub(super) fn tell(caller: &mut Caller<'_>, told: Told) -> Result<(), Failure> {
 /// Answers one of the reads that only the dialect has.
 pub(super) fn answer<W: Watches>(
     caller: &mut Caller<'_>,
+    checker: &Checker,
     op: OpCode,
     reader: &mut Reader<'_>,
     view: View<'_, W>,
@@ -67,18 +68,18 @@ pub(super) fn answer<W: Watches>(
     match op {
         OpCode::FilteredList => {
             let list = FilteredList::decode(reader)?;
-            let (znode, children) = listed(caller, &list, false, view)?;
+            let (znode, children) = listed(caller, checker, &list, false, view)?;
             encode_list(caller, &znode, children.as_deref());
         }
         OpCode::ListWithStatAndData => {
             let request = ListWithStatAndData::decode(reader)?;
-            list_with_stat_and_data(caller, &request, view)?;
+            list_with_stat_and_data(caller, checker, &request, view)?;
         }
         OpCode::ListRecursive => {
             let request = Recursive::decode(reader)?;
-            list_recursive(caller, &request, view)?;
+            list_recursive(caller, checker, &request, view)?;
         }
-        _ => check_alone(caller, op, reader, view)?,
+        _ => check_alone(caller, checker, op, reader, view)?,
     }
     Ok(())
 }
@@ -87,18 +88,19 @@ pub(super) fn answer<W: Watches>(
 /// Everything else needs the permission to read each child.
 fn listed<'t, W: Watches>(
     caller: &mut Caller<'_>,
+    checker: &Checker,
     list: &FilteredList<'_>,
     tells_more: bool,
     view: View<'t, W>,
 ) -> Result<(Znode<'t>, Option<Vec<Znode<'t>>>), ErrorCode> {
-    let znode = readable(caller, &list.path, view)?;
+    let znode = readable(caller, checker, &list.path, view)?;
     let children = match list.kind {
         Kind::All if !tells_more => None,
         kind => {
             caller.looked_at += znode.child_count();
             let mut children = Vec::new();
             for child in znode.child_znodes() {
-                check(caller, &child, perms::READ, view)?;
+                check(caller, checker, &child, view)?;
                 let is_ephemeral = matches!(child.kind(), EphemeralType::Ephemeral(_));
                 if kind == Kind::All || is_ephemeral == (kind == Kind::Ephemeral) {
                     children.push(child);
@@ -132,12 +134,13 @@ fn encode_len(len: usize, out: &mut Vec<u8>) {
 
 fn list_with_stat_and_data<W: Watches>(
     caller: &mut Caller<'_>,
+    checker: &Checker,
     request: &ListWithStatAndData<'_>,
     view: View<'_, W>,
 ) -> Result<(), Failure> {
     let ListWithStatAndData { list, stat, data } = request;
     let start = caller.output.len();
-    let (znode, children) = listed(caller, list, *stat || *data, view)?;
+    let (znode, children) = listed(caller, checker, list, *stat || *data, view)?;
     encode_list(caller, &znode, children.as_deref());
     let children = children.unwrap_or_default();
     let with_stat = if *stat { &children[..] } else { &[] };
@@ -160,10 +163,11 @@ fn list_with_stat_and_data<W: Watches>(
 /// everything below them, and ends without a word at the limit that the client has set.
 fn list_recursive<W: Watches>(
     caller: &mut Caller<'_>,
+    checker: &Checker,
     request: &Recursive<'_>,
     view: View<'_, W>,
 ) -> Result<(), Failure> {
-    let top = readable(caller, &request.path, view)?;
+    let top = readable(caller, checker, &request.path, view)?;
     let start = caller.output.len();
     encode_len(0, caller.output);
     // The znodes whose children follow, each with the place of its path in the answer.
@@ -180,7 +184,7 @@ fn list_recursive<W: Watches>(
             if caller.work_since(start) > view.config.output_limit {
                 return Err(TOO_LONG.into());
             }
-            if check(caller, &child, perms::READ, view).is_err() {
+            if check(caller, checker, &child, view).is_err() {
                 continue;
             }
             let (name, out) = (child.name(), &mut *caller.output);
@@ -213,6 +217,7 @@ fn list_recursive<W: Watches>(
 /// Answers a check outside of a multi, which changes nothing.
 fn check_alone<W: Watches>(
     caller: &mut Caller<'_>,
+    checker: &Checker,
     op: OpCode,
     reader: &mut Reader<'_>,
     view: View<'_, W>,
@@ -224,7 +229,7 @@ fn check_alone<W: Watches>(
     };
     let found = match view.tree.get(&path) {
         Some(znode) => {
-            check(caller, &znode, perms::READ, view)?;
+            check(caller, checker, &znode, view)?;
             Some(znode.stat())
         }
         None => None,
@@ -236,6 +241,7 @@ fn check_alone<W: Watches>(
 /// operation and its error alone, where ZooKeeper sends the operation -1 and the error twice.
 pub(super) fn multi_read<W: Watches>(
     caller: &mut Caller<'_>,
+    checker: &Checker,
     reader: &mut Reader<'_>,
     view: View<'_, W>,
 ) -> Result<(), Failure> {
@@ -259,7 +265,7 @@ pub(super) fn multi_read<W: Watches>(
         };
         let at = caller.output.len();
         MultiHeader::result(shown).encode(caller.output);
-        match record(caller, op, reader, view) {
+        match record(caller, checker, op, reader, view) {
             Ok(()) => {}
             Err(Failure(ErrorCode::MarshallingError)) => {
                 return Err(ErrorCode::MarshallingError.into());

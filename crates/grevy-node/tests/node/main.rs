@@ -1,5 +1,6 @@
 //! Tests of single nodes (`world`) and of ensembles (`cluster`). One program for all builds sooner than many.
 
+mod audit;
 mod auth;
 mod cluster;
 mod confirmed;

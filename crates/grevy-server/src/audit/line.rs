@@ -28,8 +28,8 @@ pub enum Event {
 }
 
 impl Event {
-    /// Returns about how many bytes of memory the event takes.
-    pub fn memory(&self) -> usize {
+    /// Returns about how many bytes of memory the event takes, without the identities that `before` has, too.
+    pub fn memory(&self, before: Option<&Self>) -> usize {
         let content = match self {
             Self::Change(Audited { change, ids, .. }) => {
                 let len = |id: &Id| id.scheme.len() + id.id.len();
@@ -38,7 +38,13 @@ impl Event {
                     size_of::<Acl>() * acl.len() + ids.sum::<usize>()
                 });
                 // Most events share their identities, but each login makes a new list.
-                let ids = ids.as_deref().map_or(0, |ids| ids.iter().map(len).sum());
+                let earlier = match before {
+                    Some(Self::Change(before)) => before.ids.as_deref(),
+                    _ => None,
+                };
+                let is_own = |ids: &&[Id]| earlier.is_none_or(|it| !std::ptr::eq(it, *ids));
+                let ids = ids.as_deref().filter(is_own);
+                let ids = ids.map_or(0, |ids| ids.iter().map(len).sum());
                 change.path.as_ref().map_or(0, String::len) + acl + ids
             }
             Self::Server { .. } => 0,
@@ -159,6 +165,9 @@ fn names(ids: &[Id]) -> Cow<'_, str> {
     let mut names = names.by_ref().filter(|name| !name.is_empty());
     let mut text = Cow::from(names.next().unwrap_or_default());
     for name in names {
+        if text.len() > LONGEST {
+            break;
+        }
         let text = text.to_mut();
         text.push(',');
         text.push_str(name);
@@ -308,7 +317,7 @@ mod tests {
             let znode = fields.znode.as_deref().unwrap();
             assert_eq!(znode.ends_with(SHORTENED), is_shortened, "{characters}");
             assert!(fields.acl.as_deref().unwrap().ends_with(SHORTENED));
-            assert!(event.memory() > 10_000 * size_of::<Acl>());
+            assert!(event.memory(None) > 10_000 * size_of::<Acl>());
         }
     }
 

@@ -7,10 +7,10 @@ mod queue;
 use crate::config::{AuditFormat, AuditSettings};
 use crate::user;
 use file::AuditFile;
-use grevy_node::audit::Audited;
+use grevy_node::audit::{Answered, Audited};
 use line::{Event, Fields};
 use parking_lot::RwLock;
-use queue::Queue;
+use queue::{Item, Queue};
 use serde_json::Value;
 use std::io;
 use std::time::Duration;
@@ -64,26 +64,35 @@ impl AuditLog {
 
     /// Writes changes.
     pub fn changes(&self, changes: Vec<Audited>) {
+        self.answered(changes.into_iter().map(Answered::Change).collect());
+    }
+
+    /// Writes changes. The log's own thread lists the changes of long multis.
+    pub fn answered(&self, changes: Vec<Answered>) {
+        let item = |changes| match changes {
+            Answered::Change(change) => Item::Line(Event::Change(change)),
+            Answered::Multi(multi) => Item::Multi(multi),
+        };
         if !changes.is_empty() {
-            self.write(changes.into_iter().map(Event::Change).collect());
+            self.write(changes.into_iter().map(item).collect());
         }
     }
 
     /// Writes that the server has started.
     pub fn started(&self) {
-        self.write(vec![Event::Server {
+        self.write(vec![Item::Line(Event::Server {
             operation: "serverStart",
             result: "success",
-        }]);
+        })]);
     }
 
     /// Writes that the server stops, and waits until all lines are written. A disk or a reader that
     /// hangs does not keep the server from stopping.
     pub fn stop(&self) {
-        self.write(vec![Event::Server {
+        self.write(vec![Item::Line(Event::Server {
             operation: "serverStop",
             result: "invoked",
-        }]);
+        })]);
         let queue = self.queue.write().take();
         if queue.is_some_and(|queue| !queue.close(PATIENCE)) {
             error!(
@@ -93,10 +102,10 @@ impl AuditLog {
         }
     }
 
-    fn write(&self, events: Vec<Event>) {
+    fn write(&self, items: Vec<Item>) {
         match &*self.queue.read() {
-            Some(queue) => queue.push(events),
-            None => write_to_server_log(&events, 0, self.format, &self.user),
+            Some(queue) => queue.push(items),
+            None => write_to_server_log(&queue::lines(items), 0, self.format, &self.user),
         }
     }
 }

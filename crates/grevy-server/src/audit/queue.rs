@@ -2,6 +2,7 @@
 //! disk or for a slow reader of the log.
 
 use super::line::Event;
+use grevy_node::audit::LongMulti;
 use parking_lot::Mutex;
 use std::convert::Infallible;
 use std::io;
@@ -15,14 +16,23 @@ use std::time::Duration;
 const ROOM: usize = 32 << 20;
 /// Memory of the lines that are written at once, in bytes.
 const BATCH: usize = 64 << 10;
+/// Most lines that are written at once. Each may have some kilobytes.
+const AT_ONCE: usize = 1024;
 /// Time for which lines gather after some were written. Waking the thread for each line would take
 /// longer than the change itself.
 const GATHER: Duration = Duration::from_millis(2);
 
+/// One line, or many that are not listed yet.
+#[derive(Debug)]
+pub enum Item {
+    Line(Event),
+    Multi(Box<LongMulti>),
+}
+
 /// The way to the thread that writes the lines.
 #[derive(Debug)]
 pub struct Queue {
-    lines: Sender<Vec<Event>>,
+    lines: Sender<Vec<Item>>,
     waiting: Arc<Waiting>,
     /// Disconnected when the thread has ended.
     ended: Mutex<Receiver<Infallible>>,
@@ -59,14 +69,19 @@ impl Queue {
         })
     }
 
-    /// Hands over the events of some lines, and never waits. If there is no room, the lines are
+    /// Hands over some lines, and never waits. If there is no room, the lines are
     /// dropped and counted.
-    pub fn push(&self, events: Vec<Event>) {
-        let (count, memory) = (events.len() as u64, memory(&events));
+    pub fn push(&self, items: Vec<Item>) {
+        let memory = memory(&items);
         let before = self.waiting.memory.fetch_add(memory, Ordering::Relaxed);
-        // Sending fails only after a panic of the thread.
-        if before + memory > ROOM || self.lines.send(events).is_err() {
+        let sent = match before + memory > ROOM {
+            true => Err(items),
+            // Sending fails only after a panic of the thread.
+            false => self.lines.send(items).map_err(|unsent| unsent.0),
+        };
+        if let Err(items) = sent {
             self.waiting.memory.fetch_sub(memory, Ordering::Relaxed);
+            let count = lines(items).len() as u64;
             self.waiting.lost.fetch_add(count, Ordering::Relaxed);
         }
     }
@@ -80,25 +95,44 @@ impl Queue {
     }
 }
 
-fn memory(events: &[Event]) -> usize {
-    events.iter().map(Event::memory).sum()
+fn memory(items: &[Item]) -> usize {
+    let mut before = None;
+    let each = items.iter().map(|item| match item {
+        Item::Line(event) => event.memory(before.replace(event)),
+        Item::Multi(multi) => multi.memory(),
+    });
+    each.sum()
+}
+
+/// Lists all lines.
+pub fn lines(items: Vec<Item>) -> Vec<Event> {
+    let mut lines = Vec::with_capacity(items.len());
+    for item in items {
+        match item {
+            Item::Line(event) => lines.push(event),
+            Item::Multi(multi) => lines.extend(multi.changes().into_iter().map(Event::Change)),
+        }
+    }
+    lines
 }
 
 /// Writes lines until nobody can send any more. Lines that wait are written together.
 fn write_all(
-    received: &Receiver<Vec<Event>>,
+    received: &Receiver<Vec<Item>>,
     waiting: &Waiting,
     mut write: impl FnMut(&[Event], u64),
 ) {
     while let Ok(mut batch) = received.recv() {
         let mut taken = memory(&batch);
         while taken < BATCH
-            && let Ok(events) = received.try_recv()
+            && let Ok(items) = received.try_recv()
         {
-            taken += memory(&events);
-            batch.extend(events);
+            taken += memory(&items);
+            batch.extend(items);
         }
-        write(&batch, waiting.lost.swap(0, Ordering::Relaxed));
+        for some in lines(batch).chunks(AT_ONCE) {
+            write(some, waiting.lost.swap(0, Ordering::Relaxed));
+        }
         waiting.memory.fetch_sub(taken, Ordering::Relaxed);
         if taken < BATCH {
             thread::sleep(GATHER);
@@ -114,7 +148,7 @@ fn write_all(
 mod tests {
     use super::*;
     use grevy_node::audit::{Audited, Change, Outcome};
-    use grevy_proto::SessionId;
+    use grevy_proto::{Id, SessionId};
 
     #[test]
     fn lines_for_a_slow_reader_wait_in_limited_memory_and_hold_nobody_up() {
@@ -124,17 +158,17 @@ mod tests {
         let queue = Queue::start(move |lines, lost| {
             // Returns an error at once when the test has dropped the other end.
             let _ = started.recv();
-            let memory = memory(lines);
+            let memory: usize = lines.iter().map(|line| line.memory(None)).sum();
             tell.send((lines.len() as u64, memory, lost)).unwrap();
         })
         .unwrap();
         for _ in 0..LINES {
-            queue.push(vec![Event::Change(Audited {
+            queue.push(vec![Item::Line(Event::Change(Audited {
                 session: SessionId(1),
                 ids: None,
                 change: Change::ephemeral_deleted(&"x".repeat(4000)),
                 outcome: Outcome::Success,
-            })]);
+            }))]);
         }
         drop(start_reading);
         assert!(queue.close(Duration::MAX));
@@ -149,13 +183,30 @@ mod tests {
     }
 
     #[test]
+    fn identities_that_lines_share_count_once() {
+        let (tell, told) = channel();
+        let queue = Queue::start(move |lines, lost| tell.send((lines.len(), lost)).unwrap());
+        let ids: Arc<[Id]> = [Id::new("digest", "x".repeat(ROOM / 100))].into();
+        let line = |_| {
+            Item::Line(Event::Change(Audited {
+                session: SessionId(1),
+                ids: Some(ids.clone()),
+                change: Change::ephemeral_deleted("/a"),
+                outcome: Outcome::Success,
+            }))
+        };
+        queue.unwrap().push((0..AT_ONCE + 1).map(line).collect());
+        assert!(told.iter().eq([(AT_ONCE, 0), (1, 0)]));
+    }
+
+    #[test]
     fn a_reader_that_hangs_does_not_hold_up_the_stop() {
         let (_start_reading, started) = channel::<()>();
         let queue = Queue::start(move |_, _| _ = started.recv()).unwrap();
-        queue.push(vec![Event::Server {
+        queue.push(vec![Item::Line(Event::Server {
             operation: "serverStop",
             result: "invoked",
-        }]);
+        })]);
         assert!(!queue.close(Duration::ZERO));
     }
 }

@@ -321,7 +321,7 @@ impl<'a> ClientAccess<'a> {
         let notebook = wire.conn.take_notebook();
         self.load.take_back(notebook, client.asker(&wire.conn));
         if let Some(audit) = self.audit {
-            audit.changes(wire.conn.take_audited());
+            audit.answered(wire.conn.take_answered_changes());
         }
         wire.count_under_way(&self.clients.intake);
         let output = wire.conn.buffer().len().saturating_sub(output_before);

@@ -26,7 +26,7 @@ fn acl(name: &'static str) -> Vec<Acl> {
     }]
 }
 
-fn create(path: &'static str, kind: CreateKind) -> Txn<'static> {
+fn create(path: &str, kind: CreateKind) -> Txn<'_> {
     Txn::Create(CreateTxn {
         path: path.into(),
         data: Some(b"data".as_slice().into()),
@@ -500,6 +500,29 @@ fn a_half_applied_transaction_tells_what_it_has_left_alone() {
     assert_eq!(slices, 7);
     assert!(paths.iter().all(|path| tree.is_untouched_at(path)));
     assert_eq!(tree.last_zxid(), Zxid(6));
+}
+
+#[test]
+fn a_slice_deletes_few_znodes_with_very_long_paths() {
+    let mut tree = tree();
+    let paths =
+        ["a", "b", "c", "d"].map(|letter| alloc::format!("/{}", letter.repeat(UNLISTED / 2)));
+    let mut all = vec![Txn::CreateSession(30_000)];
+    all.extend(paths.iter().map(|path| create(path, EPHEMERAL)));
+    apply_all(&mut tree, &all);
+    let txn = Txn::CloseSession(None);
+    let header = TxnHeader {
+        session: SessionId(5),
+        cxid: Xid(1),
+        zxid: Zxid(9),
+        time: 1009,
+        op: txn.op().wire(),
+    };
+    let mut progress = Progress::default();
+    for (left, result) in [(2, None), (0, Some(Applied::Done))] {
+        let applied = tree.apply_slice(&header, &txn, &mut progress, 100, &mut |_| {});
+        assert_eq!((tree.ephemerals_count(), applied), (left, result));
+    }
 }
 
 #[test]

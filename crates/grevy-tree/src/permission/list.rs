@@ -14,9 +14,11 @@ use hashbrown::{HashMap, HashTable};
 const ENTRY: usize = 128;
 /// Building and freeing a list takes long from this many entries on.
 pub(crate) const LONG: usize = 32;
-/// Lists of fewer bytes are read from the start: about eight entries with short names. Each check parses addresses anew, and
+/// Lists of fewer bytes are read from the start: about eight entries with short names. A check then
 /// compares each entry with each of up to 256 logins.
 const INDEXED: usize = 8 * ENTRY + 256;
+/// Lists with this many bytes of addresses are indexed, too. Otherwise each check would parse the addresses anew.
+const ADDRESSES: usize = 32;
 
 static OPEN_ENTRIES: [Acl; 1] = [Acl::OPEN];
 static NOBODY_ENTRIES: [Acl; 1] = [Acl {
@@ -39,6 +41,8 @@ pub struct AccessList {
     size: usize,
     /// The permissions that everybody has.
     pub(super) public: i32,
+    /// The seed for hashes of identities.
+    pub(super) seed: u64,
 }
 
 /// The permissions that a list gives, by identity.
@@ -60,12 +64,16 @@ impl AccessList {
     pub fn new(entries: Vec<Acl>, seed: u64) -> Self {
         let size = |acl: &Acl| ENTRY + acl.id.scheme.len() + acl.id.id.len();
         let size = entries.iter().map(size).sum();
+        let addresses = entries.iter().filter(|acl| acl.id.scheme == "ip");
+        let addresses: usize = addresses.map(|acl| acl.id.id.len()).sum();
+        let is_indexed = size >= INDEXED || addresses >= ADDRESSES;
         let public = entries.iter().filter(|acl| acl.id == Id::ANYONE);
         Self {
             public: public.fold(0, |all, acl| all | acl.perms),
             size,
-            index: (size >= INDEXED).then(|| Index::new(&entries, seed)),
+            index: is_indexed.then(|| Index::new(&entries, seed)),
             entries: entries.into(),
+            seed,
         }
     }
 
@@ -76,6 +84,7 @@ impl AccessList {
             entries: Cow::Borrowed(entries),
             index: None,
             size: 0,
+            seed: 0,
         }
     }
 
@@ -92,6 +101,11 @@ impl AccessList {
     /// The index, if the list is long.
     pub(super) fn index(&self) -> Option<&Index> {
         self.index.as_ref()
+    }
+
+    /// Returns the hash under which the index has an identity.
+    pub(super) fn hash(&self, id: &Id) -> u64 {
+        FixedState::with_seed(self.seed).hash_one(named(id))
     }
 
     /// All permissions of an identity, by the index. Networks are left out.
@@ -149,6 +163,12 @@ impl Index {
         index.widths.dedup();
         index.widths.shrink_to_fit();
         index
+    }
+
+    /// Whether an identity with this hash may have one of the permissions `perm`. Only a no is certain.
+    pub(super) fn may_give(&self, hash: u64, perm: i32) -> bool {
+        let gives = |(_, perms): &(usize, i32)| perms & perm != 0;
+        self.ids.find(hash, gives).is_some()
     }
 
     /// All permissions of the networks that an address is in.

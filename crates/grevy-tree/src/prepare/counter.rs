@@ -24,12 +24,7 @@ impl Pending {
         count: i32,
     ) -> Option<Prepared<'static>> {
         self.begin(tree);
-        let mut preparer = Preparer {
-            pending: self,
-            tree,
-            context,
-            room: 0,
-        };
+        let mut preparer = Preparer::new(self, tree, context, 0);
         let txn = Txn::Multi(preparer.raise("", count)?.into());
         let digest = tree.config().digest.then(|| TxnDigest {
             version: DIGEST_VERSION,

@@ -3,6 +3,7 @@
 use super::pending::{PendingAcl, PendingZnode, has_limits};
 use super::{Preparer, parent_of, validate};
 use crate::ephemeral_type::{CONTAINER_OWNER, EphemeralType, MAX_TTL, ttl_owner};
+use crate::quota::read_part;
 use alloc::borrow::Cow;
 use alloc::format;
 use alloc::vec::Vec;
@@ -98,7 +99,7 @@ impl Preparer<'_> {
             acl: PendingAcl::new(&acl, self.tree),
             digest: self.digest_of(&path, data, &stat),
             data_len,
-            data: has_limits(&path).then(|| data.unwrap_or_default().into()),
+            data: has_limits(&path).then(|| read_part(data).into()),
         };
         self.write(at, 0, Some(znode));
         self.add_usage(&path, data_len as i64, 1);

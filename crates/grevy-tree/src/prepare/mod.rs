@@ -23,7 +23,7 @@ pub use pending::Pending;
 pub use restore::{Changed, Changes, Interrupted};
 
 use crate::digest::{self, node_digest};
-use crate::permission::{AccessList, Schemes};
+use crate::permission::{AccessList, Checker, Schemes};
 use crate::tree::Tree;
 use alloc::boxed::Box;
 use grevy_proto::dialect::decode_parts;
@@ -76,6 +76,12 @@ impl PrepareConfig {
     /// Whether the list `acl` gives a client with `ids` one of the permissions `perm`.
     pub fn permits(&self, acl: &AccessList, perm: i32, ids: &[Id]) -> bool {
         self.skip_acl || self.schemes.permits(acl, perm, ids)
+    }
+
+    /// Like [`PrepareConfig::permits`], for one of many checks with the same identities.
+    #[inline]
+    pub fn permits_by(&self, checker: &Checker, acl: &AccessList, perm: i32, ids: &[Id]) -> bool {
+        self.skip_acl || checker.permits(&self.schemes, acl, perm, ids)
     }
 }
 
@@ -190,12 +196,7 @@ impl Pending {
             return Err(ErrorCode::BadArguments);
         }
         self.begin(tree);
-        let mut preparer = Preparer {
-            pending: self,
-            tree,
-            context,
-            room: context.config.expansion_bytes,
-        };
+        let mut preparer = Preparer::new(self, tree, context, context.config.expansion_bytes);
         let record = request.record;
         match request.op {
             OpCode::Create | OpCode::Create2 | OpCode::CreateContainer => {
@@ -258,9 +259,25 @@ struct Preparer<'a> {
     context: &'a Context<'a>,
     /// The number of bytes that the transaction may still grow by.
     room: usize,
+    checker: Checker,
 }
 
-impl Preparer<'_> {
+impl<'a> Preparer<'a> {
+    fn new(
+        pending: &'a mut Pending,
+        tree: &'a Tree,
+        context: &'a Context<'a>,
+        room: usize,
+    ) -> Self {
+        Self {
+            pending,
+            tree,
+            context,
+            room,
+            checker: Checker::default(),
+        }
+    }
+
     fn at<'p>(&self, path: &'p str) -> Hashed<'p> {
         Hashed::new(self.tree, path)
     }
@@ -276,7 +293,7 @@ impl Preparer<'_> {
 
     fn permit(&self, znode: &View<'_>, perm: i32) -> Result<(), ErrorCode> {
         let Context { config, ids, .. } = self.context;
-        match config.permits(znode.access(), perm, ids) {
+        match config.permits_by(&self.checker, znode.access(), perm, ids) {
             true => Ok(()),
             false => Err(ErrorCode::NoAuth),
         }

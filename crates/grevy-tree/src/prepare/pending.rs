@@ -11,7 +11,7 @@ use super::usage::ProposedUsage;
 use crate::digest::metadata_change;
 use crate::ephemeral_type::EphemeralType;
 use crate::permission::{AccessList, NOBODY, OPEN};
-use crate::quota::Quotas;
+use crate::quota::{Quotas, read_part};
 use crate::tree::{Tree, TreeConfig};
 use crate::znode::Znode;
 use alloc::collections::{BTreeSet, VecDeque};
@@ -89,8 +89,8 @@ pub(super) struct PendingZnode {
     /// The znode's part of the tree's digest.
     pub(super) digest: u32,
     pub(super) data_len: usize,
-    /// The data, only for limits of quotas, and for usage that a client has overwritten. `None` for
-    /// usage that only the tree counts.
+    /// The part of the data that is read, only for limits of quotas, and for usage that a client has overwritten.
+    /// `None` for usage that only the tree counts.
     pub(super) data: Option<Arc<[u8]>>,
 }
 
@@ -457,7 +457,7 @@ impl Pending {
             self.look(tree, at);
         }
         assert_eq!(self.ephemerals, ephemerals);
-        assert_eq!(self.quotas, quotas);
+        assert_eq!(self.quotas.paths(), quotas.paths());
     }
 }
 
@@ -527,7 +527,7 @@ impl<'a> View<'a> {
                 },
                 digest: znode.node_digest(),
                 data_len: self.data_len(),
-                data: has_limits(path).then(|| znode.data().unwrap_or_default().into()),
+                data: has_limits(path).then(|| read_part(znode.data()).into()),
             },
         }
     }

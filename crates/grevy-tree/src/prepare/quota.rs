@@ -6,9 +6,8 @@
 use super::pending::{Hashed, PendingZnode, View};
 use super::usage::Amount;
 use super::{Pending, Preparer};
-use crate::quota::StatsTrack;
+use crate::quota::{QuotaUsage, added, limits_in, limits_path, usage_in, usage_path};
 use crate::tree::Tree;
-use alloc::format;
 use alloc::string::String;
 use grevy_proto::ErrorCode;
 
@@ -24,11 +23,8 @@ impl Quota<'_> {
     /// the first time.
     pub(super) fn used(&self, pending: &Pending, tree: &Tree) -> Option<Amount> {
         let amount = |data| {
-            let usage = StatsTrack::parse(data);
-            Amount {
-                count: usage.get(StatsTrack::COUNT),
-                bytes: usage.get(StatsTrack::BYTES),
-            }
+            let QuotaUsage { count, bytes } = usage_in(data);
+            Amount { count, bytes }
         };
         let counted = match self.usage {
             View::Applied(znode) => znode,
@@ -50,7 +46,7 @@ impl Quota<'_> {
 impl Preparer<'_> {
     /// Checks whether `bytes` more bytes and `count` more znodes at `path` are allowed.
     pub(super) fn check_quota(&self, path: &str, bytes: i64, count: i64) -> Result<(), ErrorCode> {
-        if !self.context.config.enforce_quota {
+        if !self.context.config.enforce_quota || (bytes, count) == (0, 0) {
             return Ok(());
         }
         let Some(quota) = quota(self.pending, self.tree, path) else {
@@ -59,13 +55,12 @@ impl Preparer<'_> {
         let Some(used) = quota.used(self.pending, self.tree) else {
             return Ok(());
         };
-        let limits = StatsTrack::parse(quota.limits.limits());
-        let exceeds = |more: i64, used: i64, limit: &str| {
-            let limit = limits.get(limit);
-            more != 0 && limit > -1 && used.saturating_add(more) > limit
+        let limits = limits_in(quota.limits.limits());
+        let exceeds = |more: i64, used: i64, limit: Option<i64>| {
+            more != 0 && limit.is_some_and(|limit| used.saturating_add(more) > limit)
         };
-        let exceeded = exceeds(count, used.count, StatsTrack::COUNT_HARD)
-            || exceeds(bytes, used.bytes, StatsTrack::BYTES_HARD);
+        let exceeded = exceeds(count, used.count, limits.count_hard)
+            || exceeds(bytes, used.bytes, limits.bytes_hard);
         match exceeded {
             true => Err(ErrorCode::QuotaExceeded),
             false => Ok(()),
@@ -89,13 +84,9 @@ impl Preparer<'_> {
         self.pending.usage.add(self.context.zxid, &usage_path, more);
         // The tree will add to the numbers that a client wrote, not to those that it has now.
         if let Some(mut znode) = overwritten {
-            let mut usage = StatsTrack::parse(znode.data.as_deref());
-            for (key, more) in [(StatsTrack::COUNT, count), (StatsTrack::BYTES, bytes)] {
-                usage.set(key, usage.get(key).wrapping_add(more));
-            }
-            let data = format!("{usage}").into_bytes();
-            znode.data_len = data.len();
-            znode.data = Some(data.into());
+            let (_, text) = added(znode.data.as_deref(), count, bytes);
+            znode.data_len = text.len();
+            znode.data = Some(text.as_bytes().into());
             // Pass 0: the tree's digest excludes usage znodes.
             self.write(self.at(&usage_path), 0, Some(znode));
         }
@@ -111,9 +102,9 @@ pub(super) fn quota<'a>(pending: &'a Pending, tree: &'a Tree, path: &str) -> Opt
         let applied = tree.quotas.nearest(path);
         // Both are prefixes of the path, so the greater one is the longer one.
         let subject = proposed.max(applied)?;
-        let limits = format!("/zookeeper/quota{subject}/zookeeper_limits");
+        let limits = limits_path(subject);
         if let Some(limits) = pending.look(tree, Hashed::new(tree, &limits)) {
-            let usage_path = format!("/zookeeper/quota{subject}/zookeeper_stats");
+            let usage_path = usage_path(subject);
             let usage = pending.look(tree, Hashed::new(tree, &usage_path))?;
             return Some(Quota {
                 limits,

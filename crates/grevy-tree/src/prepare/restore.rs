@@ -113,12 +113,7 @@ impl Pending {
         self.begin(tree);
         self.begin_undo();
         let mut restorer = Restorer {
-            preparer: Preparer {
-                pending: self,
-                tree,
-                context,
-                room: 0,
-            },
+            preparer: Preparer::new(self, tree, context, 0),
             backup,
             replaced: BTreeMap::new(),
             parts: Vec::new(),

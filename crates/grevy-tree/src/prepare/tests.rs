@@ -164,7 +164,7 @@ impl Leader {
             self.apply_one();
         }
         assert!(self.pending.is_empty());
-        assert!(self.pending.quotas.is_empty());
+        assert!(self.pending.quotas.paths().is_empty());
         assert!(self.pending.usage.is_empty());
         assert_eq!(self.pending.digest(&self.tree), self.tree.digest());
     }

@@ -2,6 +2,7 @@
 
 use super::pending::{Hashed, PendingAcl, PendingZnode, is_quota};
 use super::{Preparer, next_version, validate};
+use crate::quota::read_part;
 use alloc::borrow::Cow;
 use grevy_proto::acl::perms;
 use grevy_proto::request::{Check, Reconfig, SetAcl, SetData};
@@ -122,7 +123,7 @@ impl Preparer<'_> {
         let path = at.path();
         znode.digest = self.digest_of(path, data, &znode.stat);
         znode.data_len = data.map_or(0, <[u8]>::len);
-        znode.data = is_quota(path).then(|| data.unwrap_or_default().into());
+        znode.data = is_quota(path).then(|| read_part(data).into());
         self.write(at, digest, Some(znode));
     }
 }

@@ -461,3 +461,33 @@ fn reconnected_clients_get_missed_events_and_their_watches() {
         assert_eq!(content(&table), set, "{list} {path}");
     }
 }
+
+#[test]
+fn a_change_does_not_look_at_watches_of_the_other_kind_again_and_again() {
+    let mut table = table("0 data /a");
+    for watcher in (1..=1000).map(WatcherId) {
+        table.add(watcher, "/a", WatchMode::Child);
+    }
+    table.remove(WatcherId(0), "/a", WatcherType::Data);
+    for _ in 0..10 {
+        table.trigger(ChangeKind::DataChanged, "/a", &mut |_, _, _| {
+            panic!("no event")
+        });
+    }
+    assert_eq!(table.examined(), 1001);
+    table.add(A, "/a", WatchMode::Data);
+    let mut told = Vec::new();
+    table.trigger(ChangeKind::DataChanged, "/a", &mut |watcher, _, _| {
+        told.push(watcher)
+    });
+    assert_eq!(told, [A]);
+}
+
+#[test]
+fn a_watcher_of_several_ancestors_is_examined_for_each() {
+    let mut table = table("1 recursive /, 1 recursive /a, 2 data /a, 1 recursive /a/b");
+    table.trigger(ChangeKind::DataChanged, "/a/b/c", &mut |watcher, _, _| {
+        assert_eq!(watcher, A)
+    });
+    assert_eq!(table.examined(), 4);
+}

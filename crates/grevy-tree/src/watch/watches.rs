@@ -16,14 +16,23 @@ pub(super) struct Watch {
 #[derive(Debug)]
 pub(super) enum Watches {
     One(Watch),
-    /// Entries without modes stay until they are half of all, and the number counts them. Removing each at once would
-    /// move all others, and many watchers leave together.
-    Many(Vec<Watch>, usize),
+    Many {
+        watches: Vec<Watch>,
+        /// The number of entries without modes. They stay until they are half of all. Removing each at once would move
+        /// all others, and many watchers leave together.
+        empty: u32,
+        /// All modes that the entries have had since [`Watches::drop_empty`].
+        seen: Modes,
+    },
 }
 
 impl Default for Watches {
     fn default() -> Self {
-        Self::Many(Vec::new(), 0)
+        Self::Many {
+            watches: Vec::new(),
+            empty: 0,
+            seen: 0,
+        }
     }
 }
 
@@ -31,14 +40,23 @@ impl Watches {
     pub(super) fn as_slice(&self) -> &[Watch] {
         match self {
             Self::One(watch) => slice::from_ref(watch),
-            Self::Many(watches, _) => watches,
+            Self::Many { watches, .. } => watches,
         }
     }
 
+    /// Whether an entry may have one of these modes. Only a no is certain.
+    pub(super) fn may_have(&self, modes: Modes) -> bool {
+        match self {
+            Self::One(watch) => watch.modes & modes != 0,
+            Self::Many { seen, .. } => seen & modes != 0,
+        }
+    }
+
+    /// Returns the entries, to take modes away.
     pub(super) fn as_mut_slice(&mut self) -> &mut [Watch] {
         match self {
             Self::One(watch) => slice::from_mut(watch),
-            Self::Many(watches, _) => watches,
+            Self::Many { watches, .. } => watches,
         }
     }
 
@@ -59,19 +77,37 @@ impl Watches {
             (Err(_), 0, _) => {}
             (Ok(_), 0, Self::One(_)) => *self = Self::default(),
             (Ok(_), _, Self::One(old)) => *old = watch,
-            (Ok(at), _, Self::Many(watches, empty)) => {
+            (
+                Ok(at),
+                _,
+                Self::Many {
+                    watches,
+                    empty,
+                    seen,
+                },
+            ) => {
+                *seen |= modes;
                 let old = core::mem::replace(&mut watches[at], watch);
-                *empty = *empty + usize::from(modes == 0) - usize::from(old.modes == 0);
-                if *empty * 2 >= watches.len() {
+                *empty = *empty + u32::from(modes == 0) - u32::from(old.modes == 0);
+                if *empty as usize * 2 >= watches.len() {
                     self.drop_empty();
                 }
             }
-            (Err(_), _, Self::Many(watches, _)) if watches.is_empty() => *self = Self::One(watch),
-            (Err(at), _, Self::Many(watches, _)) => watches.insert(at, watch),
+            (Err(_), _, Self::Many { watches, .. }) if watches.is_empty() => {
+                *self = Self::One(watch)
+            }
+            (Err(at), _, Self::Many { watches, seen, .. }) => {
+                *seen |= modes;
+                watches.insert(at, watch);
+            }
             (Err(at), _, Self::One(other)) => {
-                let mut both = Vec::from([*other]);
-                both.insert(at, watch);
-                *self = Self::Many(both, 0);
+                let (mut watches, seen) = (Vec::from([*other]), other.modes | modes);
+                watches.insert(at, watch);
+                *self = Self::Many {
+                    watches,
+                    empty: 0,
+                    seen,
+                };
             }
         }
     }
@@ -81,9 +117,14 @@ impl Watches {
         match self {
             Self::One(watch) if watch.modes == 0 => *self = Self::default(),
             Self::One(_) => {}
-            Self::Many(watches, empty) => {
+            Self::Many {
+                watches,
+                empty,
+                seen,
+            } => {
                 watches.retain(|watch| watch.modes != 0);
                 *empty = 0;
+                *seen = watches.iter().fold(0, |all, watch| all | watch.modes);
                 if watches.len() < watches.capacity() / 4 {
                     watches.shrink_to(watches.len() * 2);
                 }
@@ -101,7 +142,7 @@ mod tests {
         let mut watches = Watches::default();
         (0..1000).for_each(|id| watches.set(WatcherId(id), 1));
         (1..1000).for_each(|id| watches.set(WatcherId(id), 0));
-        assert!(matches!(watches, Watches::Many(rest, _) if rest.capacity() < 10));
+        assert!(matches!(watches, Watches::Many { watches, .. } if watches.capacity() < 10));
     }
 
     #[test]

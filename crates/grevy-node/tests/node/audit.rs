@@ -1,0 +1,54 @@
+//! Changes for the audit log.
+
+use crate::world::World;
+use grevy_node::NodeConfig;
+use grevy_node::audit::Outcome;
+use grevy_proto::multi::{MultiOp, encode_multi};
+use grevy_proto::request::SetData;
+use grevy_proto::{Encode, OpCode};
+
+/// A multi that sets `/a` many times, and then the znode at `last`.
+struct Sets {
+    count: usize,
+    last: &'static str,
+}
+
+impl Encode for Sets {
+    fn encode(&self, out: &mut Vec<u8>) {
+        let set = |path: &'static str| {
+            MultiOp::SetData(SetData {
+                path: path.into(),
+                data: None,
+                version: -1,
+            })
+        };
+        let mut parts = vec![set("/a"); self.count];
+        parts.push(set(self.last));
+        encode_multi(&parts, out);
+    }
+}
+
+#[test]
+fn long_multis_are_audited_like_short_ones_and_in_order() {
+    for count in [2, 4000] {
+        let mut world = World::with(NodeConfig {
+            audit: true,
+            ..NodeConfig::default()
+        });
+        let (client, _) = world.connect();
+        world.create(client, "/a", 0);
+        for last in ["/a", "/missing"] {
+            world.send(client, OpCode::Multi, &Sets { count, last });
+            world.sync();
+        }
+        world.delete(client, "/a");
+        world.sync();
+        let mut expected = vec![("create", Outcome::Success)];
+        expected.resize(count + 2, ("setData", Outcome::Success));
+        expected.push(("multiOperation", Outcome::Failure));
+        expected.push(("delete", Outcome::Success));
+        let audited = world.audited(client).into_iter();
+        let audited = audited.map(|it| (it.change.operation, it.outcome));
+        assert!(audited.eq(expected), "{count}");
+    }
+}

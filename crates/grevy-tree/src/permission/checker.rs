@@ -1,0 +1,169 @@
+//! Many checks for one client. A client may have 256 identities, and one request may need 30,000 checks.
+
+use super::{AccessList, Schemes};
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::cell::{Cell, OnceCell};
+use core::slice;
+use grevy_proto::Id;
+use hashbrown::HashTable;
+
+/// Most identities that each check compares one by one.
+const FEW: usize = 12;
+/// Hashing one entry of a list takes as long as looking up this many hashes in the list.
+const LOOKUPS: usize = 4;
+
+/// Checks permissions in a time that hardly depends on the number of identities. The second check indexes them.
+///
+/// The index only proposes identities, and [`Schemes::permits`] decides about each. A checker that is used with
+/// other identities than at first may therefore refuse too much, but never permits too much.
+#[derive(Debug, Default)]
+pub struct Checker {
+    has_checked: Cell<bool>,
+    logins: OnceCell<Box<Logins>>,
+}
+
+/// Places of a client's identities.
+#[derive(Debug)]
+struct Logins {
+    /// The seed of the lists that have the same hashes.
+    seed: u64,
+    /// The identities that need an entry with their own name, each with its hash.
+    named: HashTable<(u64, usize)>,
+    /// All other identities.
+    others: Vec<usize>,
+}
+
+impl Checker {
+    /// Returns the same as [`Schemes::permits`].
+    #[inline]
+    pub fn permits(&self, schemes: &Schemes, acl: &AccessList, perm: i32, ids: &[Id]) -> bool {
+        match ids.len() <= FEW || acl.public & perm != 0 || acl.is_empty() {
+            true => schemes.permits(acl, perm, ids),
+            false => self.permits_many(schemes, acl, perm, ids),
+        }
+    }
+
+    fn permits_many(&self, schemes: &Schemes, acl: &AccessList, perm: i32, ids: &[Id]) -> bool {
+        // Most requests need only one check.
+        if !self.has_checked.replace(true) {
+            return schemes.permits(acl, perm, ids);
+        }
+        let logins = self.logins.get_or_init(|| Box::new(Logins::of(ids, acl)));
+        if logins.seed != acl.seed {
+            return schemes.permits(acl, perm, ids);
+        }
+        let may = |place: usize| {
+            let id = ids.get(place);
+            id.is_some_and(|id| schemes.permits(acl, perm, slice::from_ref(id)))
+        };
+        if logins.others.iter().any(|place| may(*place)) {
+            return true;
+        }
+        let named = &logins.named;
+        match acl.index().filter(|_| acl.len() * LOOKUPS > named.len()) {
+            Some(index) => {
+                let mut proposed = named.iter().filter(|(hash, _)| index.may_give(*hash, perm));
+                proposed.any(|(_, place)| may(*place))
+            }
+            None => acl.iter().filter(|it| it.perms & perm != 0).any(|entry| {
+                let hash = acl.hash(&entry.id);
+                let mut proposed = named.iter_hash(hash).filter(|(own, _)| *own == hash);
+                proposed.any(|(_, place)| may(*place))
+            }),
+        }
+    }
+}
+
+impl Logins {
+    /// Indexes the identities with the hashes that `acl` uses.
+    fn of(ids: &[Id], acl: &AccessList) -> Self {
+        let mut named = HashTable::with_capacity(ids.len());
+        let mut others = Vec::new();
+        let mut has_sasl = false;
+        for (place, id) in ids.iter().enumerate() {
+            let is_named = match &*id.scheme {
+                "digest" | "x509" => true,
+                // The first user stands for all at entries that are open to any SASL user.
+                "sasl" => core::mem::replace(&mut has_sasl, true) && id.id != "super",
+                _ => false,
+            };
+            if is_named {
+                let hash = acl.hash(id);
+                named.insert_unique(hash, (hash, place), |(hash, _)| *hash);
+            } else {
+                others.push(place);
+            }
+        }
+        Self {
+            seed: acl.seed,
+            named,
+            others,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloc::{format, vec};
+    use grevy_proto::Acl;
+    use proptest::collection::vec as several;
+    use proptest::prelude::*;
+
+    fn any_id() -> impl Strategy<Value = Id> {
+        let schemes = vec!["digest", "x509", "sasl", "unknown"];
+        let named = (prop::sample::select(schemes), 0..300);
+        let special = vec![
+            Id::ANYONE,
+            Id::new("super", ""),
+            Id::new("sasl", "super"),
+            Id::new("sasl", "anybody"),
+            Id::new("ip", "10.0.0.1"),
+            Id::new("ip", "10.0.0.0/8"),
+        ];
+        prop_oneof![
+            60 => named.prop_map(|(scheme, number)| Id::new(scheme, format!("{number}"))),
+            1 => prop::sample::select(special),
+        ]
+    }
+
+    fn any_list() -> impl Strategy<Value = AccessList> {
+        let entry = || (0..32, any_id()).prop_map(|(perms, id)| Acl { perms, id });
+        let entries = prop_oneof![several(entry(), 0..10), several(entry(), 10..60)];
+        let seed = prop_oneof![9 => Just(1), 1 => Just(2)];
+        (entries, seed).prop_map(|(entries, seed)| AccessList::new(entries, seed))
+    }
+
+    proptest! {
+        #[test]
+        fn answers_equal_those_of_single_checks(
+            ids in several(any_id(), 0..120),
+            lists in several(any_list(), 1..20),
+            (digest, x509, sasl) in any::<(bool, bool, bool)>(),
+        ) {
+            let schemes = Schemes { digest, x509, sasl, any_sasl_user: Some("anybody".into()) };
+            let checker = Checker::default();
+            for list in &lists {
+                for perm in [1, 2, 4, 8, 16, 17] {
+                    let expected = schemes.permits(list, perm, &ids);
+                    prop_assert_eq!(checker.permits(&schemes, list, perm, &ids), expected);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn other_identities_than_at_first_get_no_permission_of_the_first_ones() {
+        let ids = |user: &str| -> Vec<_> {
+            let id = |number| Id::new("digest", format!("{user}{number}:hash"));
+            (0..50).map(id).collect()
+        };
+        let id = ids("first").remove(40);
+        let list = AccessList::new(vec![Acl { perms: 1, id }], 1);
+        let (checker, schemes) = (Checker::default(), Schemes::default());
+        assert!((0..2).all(|_| checker.permits(&schemes, &list, 1, &ids("first"))));
+        assert!(!checker.permits(&schemes, &list, 1, &ids("second")));
+        assert!(!checker.permits(&schemes, &list, 1, &ids("first")[..20]));
+    }
+}
