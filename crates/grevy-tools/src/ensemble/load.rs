@@ -10,6 +10,7 @@ use grevy_client::Tls;
 use grevy_load::{Row, SUMS, number};
 use grevy_proto::HostPort;
 use serde_json::Value;
+use std::collections::HashSet;
 use std::time::Duration;
 
 /// Rows that are shown of each kind.
@@ -71,25 +72,43 @@ pub struct Source<'a> {
 }
 
 impl Source<'_> {
-    fn ask(&self, member: &ServerAddress, view: View) -> Result<Value, NoReport> {
+    /// Returns the answer of each member. The admin server of a host stands in for the first member there that refuses.
+    fn ask_all(&self, members: &[ServerAddress], view: View) -> Vec<Result<Value, NoReport>> {
         let Some(words) = self.words else {
-            return self.ask_admin(&member.address, view);
+            return words::each(members, |member| self.ask_admin(&member.address, view));
         };
-        let answer = match words.ask(&member.address, view.word()) {
-            Err(NoReport::Refused(advice)) => {
-                let admin = HostPort {
-                    port: self.admin_port,
-                    ..member.address.clone()
-                };
-                return self.ask_admin(&admin, view).map_err(|why| {
+        let texts = words::each(members, |member| words.ask(&member.address, view.word()));
+        let is_refused = |text: &Result<_, _>| matches!(text, Err(NoReport::Refused(_)));
+        let refusing = members
+            .iter()
+            .zip(&texts)
+            .filter(|(_, text)| is_refused(text));
+        let mut hosts = HashSet::new();
+        let first_ones = refusing.filter(|(member, _)| hosts.insert(&member.address.host));
+        let first_ones: Vec<_> = first_ones.map(|(member, _)| member.clone()).collect();
+        let of_admins = words::each(&first_ones, |member| {
+            let admin = HostPort {
+                port: self.admin_port,
+                ..member.address.clone()
+            };
+            self.ask_admin(&admin, view)
+        });
+        let mut of_admins = first_ones.iter().zip(of_admins).peekable();
+        let answer = |(member, text): (_, Result<String, _>)| match text {
+            Err(NoReport::Refused(advice)) => match of_admins.next_if(|(first, _)| *first == member)
+            {
+                Some((_, answer)) => answer.map_err(|why| {
                     NoReport::Refused(format!(
                         "{advice}, or name its admin server with --admin-port or --admin ({why})"
                     ))
-                });
-            }
-            answer => answer?,
+                }),
+                None => Err(NoReport::Refused(format!(
+                    "{advice}, or name all admin servers of its host with --admin"
+                ))),
+            },
+            text => serde_json::from_str(&text?).map_err(|_| no_statistics()),
         };
-        serde_json::from_str(&answer).map_err(|_| no_statistics())
+        members.iter().zip(texts).map(answer).collect()
     }
 
     fn ask_admin(&self, address: &HostPort, view: View) -> Result<Value, NoReport> {
@@ -147,7 +166,7 @@ impl View {
 
 /// Asks all servers, and adds up their answers.
 pub fn ask(members: &[ServerAddress], source: &Source<'_>, view: View) -> Page {
-    let answers = words::each(members, |member| source.ask(member, view));
+    let answers = source.ask_all(members, view);
     let mut read = Vec::new();
     let mut missing = Vec::new();
     for (member, answer) in members.iter().zip(answers) {

@@ -3,7 +3,7 @@
 use crate::exit::{Exit, Failure};
 use crate::znodes::connection::{SERVER, Target, no_server};
 use grevy_cli::address::ConnectString;
-use grevy_cli::membership::{client_addresses, secure_client_addresses};
+use grevy_cli::membership::{self, client_addresses, secure_client_addresses};
 use grevy_client::Error;
 use grevy_proto::{HostPort, ServerId};
 use std::collections::HashSet;
@@ -21,6 +21,24 @@ pub struct ServerAddress {
 /// server has no configuration there, and servers without a quorum do not serve it. `listed_only`:
 /// use the connection string only.
 pub fn find(target: &Target, listed_only: bool) -> Result<Vec<ServerAddress>, Failure> {
+    search(target, listed_only).map(|(found, _)| found)
+}
+
+/// Like [`find`], but says on stderr if the ensemble has more members.
+pub fn find_to_show(target: &Target, listed_only: bool) -> Result<Vec<ServerAddress>, Failure> {
+    let (found, all) = search(target, listed_only)?;
+    if found.len() < all {
+        eprintln!(
+            "grevy: showing {} of {all} servers, because /zookeeper/config lacks the client port of \
+             some servers; name all servers in --server, and add --listed",
+            found.len()
+        );
+    }
+    Ok(found)
+}
+
+/// Returns the servers, and the number of configured members; 0 if the configuration is unknown.
+fn search(target: &Target, listed_only: bool) -> Result<(Vec<ServerAddress>, usize), Failure> {
     let server = &target.session.server;
     let connect = ConnectString::parse(server)
         .map_err(|why| Failure::usage(format!("--server {server}: {why}")))?;
@@ -36,22 +54,28 @@ pub fn find(target: &Target, listed_only: bool) -> Result<Vec<ServerAddress>, Fa
         .map(|address| ServerAddress { id: None, address })
         .collect();
     if listed_only {
-        return Ok(listed);
+        return Ok((listed, 0));
     }
-    match configured(target, port) {
-        Ok(found) if !found.is_empty() => Ok(found),
+    let config = match configuration(target) {
         // If no server accepts a session, the callers ask each listed server for its status, which
         // explains more than this failure.
-        Err(failure) if failure.exit != Exit::NoServer => Err(failure),
-        Ok(_) | Err(_) => Ok(listed),
-    }
+        Err(failure) if failure.exit == Exit::NoServer => String::new(),
+        config => config?,
+    };
+    let configured = members(&config, port);
+    let found = if configured.is_empty() {
+        listed
+    } else {
+        configured
+    };
+    Ok((found, membership::servers(&config).count()))
 }
 
-/// `secure_port`: the usual port for TLS, if that is used.
-fn configured(target: &Target, secure_port: Option<u16>) -> Result<Vec<ServerAddress>, Failure> {
+/// Returns the text of `/zookeeper/config`; an empty one if that cannot be read.
+fn configuration(target: &Target) -> Result<String, Failure> {
     let connection = target.connect_at_once()?;
     match connection.client.get_config().wait() {
-        Ok((data, _)) => Ok(members(&String::from_utf8_lossy(&data), secure_port)),
+        Ok((data, _)) => Ok(String::from_utf8_lossy(&data).into_owned()),
         // Servers report wrong identities only after the session is open.
         Err(error @ Error::AuthFailed { .. }) => Err(Failure::request(&error, "")),
         // The client may lack the permission to read it, and servers before 3.5 have no
@@ -59,12 +83,13 @@ fn configured(target: &Target, secure_port: Option<u16>) -> Result<Vec<ServerAdd
         Err(error) => {
             let failure = Failure::request(&error, "/zookeeper/config");
             eprintln!("grevy: {failure}; showing only the servers in --server");
-            Ok(Vec::new())
+            Ok(String::new())
         }
     }
 }
 
-/// Returns nothing if the configuration does not tell the addresses for TLS apart.
+/// Returns nothing if the configuration does not tell the addresses for TLS apart. `secure_port`: the usual port for
+/// TLS, if that is used.
 fn members(config: &str, secure_port: Option<u16>) -> Vec<ServerAddress> {
     let addresses = match secure_port {
         None => client_addresses(config),

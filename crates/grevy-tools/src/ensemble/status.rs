@@ -1,7 +1,7 @@
 //! `grevy status`.
 
 use super::members;
-use super::server::{Server, lag};
+use super::server::{Report, Server, lag};
 use super::table;
 use super::words::Words;
 use crate::exit::{Exit, Failure};
@@ -23,7 +23,8 @@ shown only for servers that allow mntr (4lw.commands.whitelist). LAG is the numb
 that a server is behind the one furthest ahead. A server that runs but does not serve clients, for
 example because it has no leader, shows the reason.
 
-The exit code is 1 if some servers do not serve clients, and 6 if none does.")]
+The exit code is 1 if some servers do not serve clients, and 6 if none does. Without --listed, a
+read-only server also gives 1.")]
 pub struct Arguments {
     /// Ask only the servers in --server.
     #[arg(long)]
@@ -34,7 +35,7 @@ pub struct Arguments {
 
 /// Asks all servers and prints a table.
 pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> {
-    let members = members::find(&arguments.target, arguments.listed)?;
+    let members = members::find_to_show(&arguments.target, arguments.listed)?;
     let session = &arguments.target.session;
     let words = Words::new(session, session.patience())?;
     let servers = Server::ask_all(&members, &words);
@@ -47,17 +48,19 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
             writeln!(out, "{line}")?;
         }
     }
-    let serving = servers
+    let reports = servers
         .iter()
-        .filter(|server| server.report.is_ok())
-        .count();
-    match serving {
+        .filter_map(|server| server.report.as_ref().ok());
+    let is_read_only = |report: &Report| report.mode == "read-only";
+    // Without a quorum, the other members cannot be found. With --listed, the question is only about these servers.
+    let lacks_quorum = !arguments.listed && reports.clone().any(is_read_only);
+    match reports.count() {
         0 => Err(Failure::new(
             Exit::NoServer,
             "no server serves clients; check --server, and whether the servers run and have a \
              quorum; if their ports expect TLS, add --tls",
         )),
-        _ if serving < servers.len() => Ok(Exit::Finding),
+        serving if serving < servers.len() || lacks_quorum => Ok(Exit::Finding),
         _ => Ok(Exit::Done),
     }
 }

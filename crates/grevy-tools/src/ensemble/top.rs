@@ -79,11 +79,15 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
     let admins = arguments.admin.listed()?.filter(|_| view.is_some());
     let members = match &admins {
         Some(admins) => admins.clone(),
-        None => members::find(target, arguments.listed)?,
+        None => members::find_to_show(target, arguments.listed)?,
     };
     let interval = Duration::from_millis(arguments.interval);
     let session = &target.session;
-    let patience = session.patience().min(interval);
+    let patience = match arguments.count {
+        Some(1) => session.patience(),
+        // A silent server must not delay the next table.
+        _ => session.patience().min(interval),
+    };
     let words = Words::new(session, patience)?;
     let source = Source {
         words: admins.is_none().then_some(&words),
@@ -130,6 +134,10 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
             }
             if target.is_json() {
                 eprintln!("grevy: {failure}");
+            }
+        } else if target.is_json() {
+            for (server, why) in &page.missing {
+                eprintln!("grevy: the statistics lack {server} ({why})");
             }
         }
         if left > 0 {

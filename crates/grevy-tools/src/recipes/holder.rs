@@ -291,6 +291,14 @@ impl<O: Office> Holder<'_, O> {
             tokio::select! {
                 biased;
                 ending = &mut ending => return end_lost(&mut job, ending, held.path(), grace).await,
+                // Comes first, because the same Ctrl-C may have ended the command.
+                signal = signals.next() => {
+                    if !keeper::has_front() {
+                        job.end(Instant::now() + grace).await;
+                        return Stop::Signal(signal).into();
+                    }
+                    is_told_to_end |= job.pass_on(signal);
+                }
                 status = job.ended() => {
                     if is_told_to_end || status.signal().is_some() {
                         // The processes that the command started may need a moment to end. After Ctrl-C
@@ -298,13 +306,6 @@ impl<O: Office> Holder<'_, O> {
                         job.end(Instant::now() + grace).await;
                     }
                     return status.into();
-                }
-                signal = signals.next() => {
-                    if !keeper::has_front() {
-                        job.end(Instant::now() + grace).await;
-                        return Stop::Signal(signal).into();
-                    }
-                    is_told_to_end |= job.pass_on(signal);
                 }
             }
         }

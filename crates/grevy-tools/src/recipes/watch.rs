@@ -263,7 +263,7 @@ fn tell(
         Ok(child) => child,
         Err(not_run) if arguments.goal.ends() => return Ok(Some(not_run.into())),
         Err(not_run) => {
-            eprintln!("grevy: {}", not_run.message);
+            output::say(format_args!("{}", not_run.message));
             return Ok(None);
         }
     };
@@ -276,11 +276,10 @@ fn tell(
                     return Ok(Some(signalled(number)));
                 }
                 if ran.exit_code != 0 && !arguments.goal.ends() {
-                    let command = &arguments.command[0];
-                    eprintln!(
-                        "grevy: {command} ended with {} for {kind} {path}",
-                        ran.exit_code
-                    );
+                    let (command, code) = (&arguments.command[0], ran.exit_code);
+                    output::say(format_args!(
+                        "{command} ended with {code} for {kind} {path}"
+                    ));
                 }
                 return Ok(arguments.goal.ends().then_some(ran));
             }

@@ -9,10 +9,15 @@ use grevy_client::blocking::Client;
 /// Znodes that only a Keeper makes.
 const SIGNS: [&str; 2] = ["feature_flags", "api_version"];
 
+/// The znode that ZooKeeper's servers make.
+const OWN: &str = "/zookeeper";
+
 /// The znodes that do not belong into a copy, because servers have their own.
 pub struct ServersOwn {
     /// The znode `keeper` at the top of the copied subtree, if a Keeper has made it.
     keeper: Option<String>,
+    /// Whether the subtree has a `/zookeeper` that a client has made, below a chroot.
+    has_namesake: bool,
 }
 
 impl ServersOwn {
@@ -24,13 +29,26 @@ impl ServersOwn {
         for sign in signs {
             is_keepers |= client.exists(&sign).wait().at(&sign)?.is_some();
         }
+        let namesake = match top {
+            // The znode may be protected, and only a hint depends on it.
+            "/" => client.exists(OWN).wait().ok().flatten(),
+            _ => None,
+        };
         Ok(Self {
+            // No transaction has made the servers' own znode.
+            has_namesake: namesake.is_some_and(|stat| stat.czxid.0 > 0),
             keeper: is_keepers.then_some(keeper),
         })
     }
 
-    /// Says on stderr that the Keeper's znode is left out, if there is one.
+    /// Names on stderr the left-out znodes that users may expect in the copy.
     pub fn tell(&self) {
+        if self.has_namesake {
+            eprintln!(
+                "grevy: {OWN}: left out, because servers have a znode with this path; to copy this \
+                 znode, name {OWN} as the subtree"
+            );
+        }
         if let Some(path) = &self.keeper {
             eprintln!(
                 "grevy: {path}: left out, because ClickHouse Keeper tells there what it can do, and \

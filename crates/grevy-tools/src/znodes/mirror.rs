@@ -8,7 +8,7 @@ use super::remove::AGAIN;
 use super::steps::Hints;
 use super::store::{Record, moved, plan_parents};
 use super::walk::{WINDOW, Want, walk};
-use crate::exit::{At, Exit, Failure};
+use crate::exit::{At, Exit, Failure, parent};
 use crate::files::filter::is_at_or_below;
 use crate::interrupt;
 use crate::output;
@@ -40,7 +40,10 @@ differences are written: all of them, or none. More than about 900 KiB of change
 transactions; before the first one, the servers are asked whether they would accept all of them. To
 resume an interrupted run, run the command again. Ephemeral znodes and /zookeeper are ignored on
 both sides, and so is /keeper if ClickHouse Keeper has made it. Identities given with --auth are used
-on both sides. --delete refuses an original without children, which may be a new server or the copy.")]
+on both sides. --delete refuses an original without children, which may be a new server or the copy.
+
+The original is read znode by znode. If clients change the original meanwhile, the run may miss
+znodes, and --delete removes those from the copy. Stop these clients before the last run.")]
 pub struct Arguments {
     /// The subtree to copy, on the servers in --server.
     #[arg(value_name = "PATH", value_parser = znode_path)]
@@ -80,9 +83,15 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
         .target
         .session
         .connect_to(&arguments.to_server, "--to-server")?;
-    refuse_overlap(arguments, &source.client, &destination.client, to)?;
+    let inner = refuse_overlap(arguments, &source.client, &destination.client, to)?;
     interrupt::listen_for(AGAIN)?;
-    let counts = mirror(arguments, &source.client, &destination.client, to)?;
+    let counts = mirror(
+        arguments,
+        &source.client,
+        &destination.client,
+        to,
+        inner.as_deref(),
+    )?;
     let Counts {
         same,
         created,
@@ -106,40 +115,46 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
     Ok(Exit::Done)
 }
 
-/// Fails if the copy would contain the original or the other way round, on the same servers.
+/// Fails if the original would contain the copy, or would be deleted, on the same servers. Returns the
+/// original's path at the destination if the copy contains the original.
 fn refuse_overlap(
     arguments: &Arguments,
     source: &Client,
     destination: &Client,
     to: &str,
-) -> Result<(), Failure> {
+) -> Result<Option<String>, Failure> {
     let from = &arguments.from;
     let roots = [&arguments.target.session.server, &arguments.to_server].map(|it| root_of(it));
     let (original, copy) = (moved(from, "/", &roots[0])?, moved(to, "/", &roots[1])?);
-    let why = if original == copy {
-        return Ok(());
-    } else if is_at_or_below(&original, &copy) {
-        "would be copied into itself"
-    } else if is_at_or_below(&copy, &original) && arguments.delete {
-        "would be deleted, because the copy contains it and --delete was given"
-    } else {
-        return Ok(());
-    };
+    let contains_copy = is_at_or_below(&original, &copy);
+    if original == copy || !contains_copy && !is_at_or_below(&copy, &original) {
+        return Ok(None);
+    }
     // Both sessions can see the deeper one of these paths.
     let shared = std::cmp::max_by_key(&original, &roots[1], |path| path.len());
     let look = |client: &Client, root| {
         let path = moved(shared, root, "/")?;
         client.exists(&path).wait().at(&path)
     };
-    if let (Some(here), Some(there)) = (look(source, &roots[0])?, look(destination, &roots[1])?)
-        && is_same_znode(&here, &there)
-    {
-        return Err(Failure::usage(format!(
-            "--server and --to-server are the same ensemble, and {from} {why}; choose another \
-             destination than {copy}"
-        )));
+    let seen = look(source, &roots[0])?.zip(look(destination, &roots[1])?);
+    if !seen.is_some_and(|(here, there)| is_same_znode(&here, &there)) {
+        return Ok(None);
     }
-    Ok(())
+    let why = if contains_copy {
+        "would be copied into itself"
+    } else if arguments.delete {
+        "would be deleted, because the copy contains it and --delete was given"
+    } else {
+        return moved(&original, &roots[1], "/").map(Some);
+    };
+    Err(overlap(from, why, &copy))
+}
+
+fn overlap(from: &str, why: &str, copy: &str) -> Failure {
+    Failure::usage(format!(
+        "--server and --to-server are the same ensemble, and {from} {why}; choose another \
+         destination than {copy}"
+    ))
 }
 
 /// Returns the path that a session with these servers sees as its root.
@@ -155,11 +170,13 @@ fn is_same_znode(a: &Stat, b: &Stat) -> bool {
     a == b || a.czxid.0 > 0 && (a.czxid, a.ctime) == (b.czxid, b.ctime)
 }
 
+/// `inner`: the original's path at the destination, if the copy contains the original.
 fn mirror(
     arguments: &Arguments,
     source: &Client,
     destination: &Client,
     to: &str,
+    inner: Option<&str>,
 ) -> Result<Counts, Failure> {
     let from = &arguments.from;
     let servers_own = ServersOwn::below(source, from)?;
@@ -182,7 +199,13 @@ fn mirror(
         if found.stat.ephemeral_owner != SessionId::NONE {
             return Ok(());
         }
-        let record = Record::at(moved(&found.path, from, to)?, found)?;
+        let path = moved(&found.path, from, to)?;
+        if inner == Some(&path) {
+            let why = format!("would be overwritten by {}", found.path);
+            let copy = moved(to, "/", &root_of(&arguments.to_server))?;
+            return Err(overlap(from, &why, &copy));
+        }
+        let record = Record::at(path, found)?;
         match there.remove(&record.path) {
             Some(Kind::Ephemeral) => {
                 eprintln!(
@@ -201,6 +224,7 @@ fn mirror(
     let (mut plan, mut counts) = comparison.finish()?;
     drop(progress);
     if arguments.delete {
+        let held = parent_of_ephemeral(&there);
         there.retain(|_, kind| *kind != Kind::Ephemeral);
         // Refuses an original without children: it is probably a new server, or the copy.
         let is_empty = counts.same + counts.created + counts.changed <= 1;
@@ -210,6 +234,13 @@ fn mirror(
                  below {to} at --to-server; check that --server is the original and --to-server the \
                  copy. If the original is meant to be empty, delete these znodes with grevy rm",
                 there.len()
+            );
+            return Err(Failure::new(Exit::Conflict, text));
+        }
+        if let Some(path) = held {
+            let text = format!(
+                "{path} cannot be deleted at --to-server, because it has ephemeral children; stop \
+                 the clients that own them, or leave out --delete"
             );
             return Err(Failure::new(Exit::Conflict, text));
         }
@@ -234,6 +265,15 @@ enum Kind {
     Ephemeral,
     /// Persistent, with the sequence number of its next sequential child.
     Lasting(u32),
+}
+
+/// Returns one of these znodes that has an ephemeral child among them.
+fn parent_of_ephemeral(znodes: &BTreeMap<String, Kind>) -> Option<String> {
+    let ephemerals = znodes.iter().filter(|(_, kind)| **kind == Kind::Ephemeral);
+    let mut parents = ephemerals.map(|(path, _)| parent(path));
+    parents
+        .find(|path| znodes.contains_key(*path))
+        .map(str::to_owned)
 }
 
 /// Lists the znodes at the destination, by path. Empty if the top does not exist.

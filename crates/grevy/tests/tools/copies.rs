@@ -1,6 +1,6 @@
 //! Tests commands that copy, import or delete subtrees: completely, or not at all.
 
-use crate::test_server::{PATIENCE, TestServer, finish_with, terminate};
+use crate::test_server::{PATIENCE, TestServer, finish, finish_with, grevy, terminate};
 use std::fmt::Write;
 use std::process::Stdio;
 use std::time::Instant;
@@ -11,6 +11,36 @@ const BOB: &str = "digest:bob:fyVmFCwVbTJYrznoSu1koqYEYF0=";
 /// Runs `grevy import` with `file` on standard input.
 fn import(server: &TestServer, more: &[&str], file: &str) -> (i32, String, String) {
     finish_with(server.command(&[&["import"], more].concat()), file)
+}
+
+#[test]
+fn mirror_deletes_nothing_if_an_ephemeral_znode_keeps_its_parent() {
+    let server = TestServer::new("mirror-ephemeral");
+    server.ok(&["create", "/from/a", "--parents"]);
+    // The names are so long that the deletions need several transactions.
+    let long = "x".repeat(100_000);
+    for number in 0..30 {
+        server.ok(&["create", &format!("/to/old/{number}{long}"), "--parents"]);
+    }
+    let zkcli = ["zkcli", "-server", &server.address, "-timeout", "60000"];
+    let holder = grevy(&[&zkcli[..], &["create", "-e", "/to/old/held"]].concat());
+    assert_eq!(finish(holder).0, 0);
+    let mirror = [
+        "mirror",
+        "/from",
+        "/to",
+        "--delete",
+        "--to-server",
+        &server.address,
+    ];
+    for more in [&["--dry-run"][..], &[]] {
+        let (code, _, err) = server.run(&[&mirror[..], more].concat());
+        assert!(
+            code == 4 && err.contains("/to/old cannot be deleted"),
+            "{err}"
+        );
+    }
+    assert_eq!(server.ok(&["ls", "/to/old"]).lines().count(), 31);
 }
 
 /// Creates eight elements in the queue `/q`, and deletes the first six.

@@ -139,6 +139,34 @@ fn unreachable_servers_are_shown_as_down() {
 }
 
 #[test]
+fn status_says_that_it_cannot_find_members_without_a_client_port() {
+    let ([quorum, election], [absent, absent_election]) = (free_ports(), free_ports());
+    let lines = format!(
+        "standaloneEnabled=false\ninitLimit=10\nsyncLimit=5\nserver.1=127.0.0.1:{quorum}:{election}\n\
+         server.2=127.0.0.1:{absent}:{absent_election}:observer\n"
+    );
+    let server = TestServer::start(member_directory("status-hidden"), &lines);
+    server.ok(&["sync"]);
+    let (code, _, err) = server.run(&["status"]);
+    assert!(code == 0 && err.contains("showing 1 of 2 servers"), "{err}");
+    assert_eq!(server.run(&["status", "--listed"]).2, "");
+}
+
+#[test]
+fn status_reports_a_read_only_server_as_a_finding() {
+    let ([quorum, election], [absent, absent_election]) = (free_ports(), free_ports());
+    let lines = format!(
+        "readonlymode.enabled=true\ninitLimit=10\nsyncLimit=5\nserver.1=127.0.0.1:{quorum}:{election}\n\
+         server.2=127.0.0.1:{absent}:{absent_election}\n"
+    );
+    let server = TestServer::start(member_directory("status-read-only"), &lines);
+    crate::lost::wait_until_says(&server, "read-only");
+    server.ok(&["status", "--listed"]);
+    let (code, out, _) = server.run(&["status", "--timeout", "2000"]);
+    assert!(code == 1 && out.contains("read-only"), "{code}: {out}");
+}
+
+#[test]
 fn invalid_identities_are_reported() {
     let server = TestServer::new("status-auth");
     let with_variable = |verb: &str, auth: &str| {
@@ -238,6 +266,18 @@ fn top_asks_the_admin_server_if_a_word_is_refused() {
         assert!(top("--paths").contains("/a "), "{option}");
         assert!(top("--slow").starts_with("TIME"), "{option}");
     }
+    // The answer of the host's admin server counts only once.
+    let second = TestServer::start(directory("top-admin-2"), "4lw.commands.whitelist=srvr\n");
+    let (both, port) = (
+        format!("{},{}", server.address, second.address),
+        port.to_string(),
+    );
+    let top = ["top", "--paths", "--count", "1", "--output", "json"];
+    let (code, _, err) = finish(grevy(
+        &[&top[..], &["-s", &both, "--admin-port", &port]].concat(),
+    ));
+    let lacks = format!("the statistics lack {} ", second.address);
+    assert!(code == 0 && err.contains(&lacks), "{err}");
 }
 
 #[test]

@@ -79,6 +79,30 @@ fn an_original_is_not_mirrored_into_itself() {
     }
     server.ok(&[&["mirror", "/a/b", "/a"][..], &to].concat());
     assert_eq!(server.ok(&["get", "/a"]), "x");
+    server.ok(&["create", "/a/b/b", "inner"]);
+    let (code, _, err) = server.run(&[&["mirror", "/a/b", "/a"][..], &to].concat());
+    assert!(code == 2 && err.contains("overwritten by /a/b/b"), "{err}");
+    assert_eq!(server.ok(&["get", "/a/b"]), "x");
+}
+
+#[test]
+fn a_copy_names_the_users_znode_zookeeper_that_it_leaves_out() {
+    let server = TestServer::new("mistakes-namesake");
+    server.ok(&["create", "/c/zookeeper/hosts", "x", "--parents"]);
+    let export = |root: &str, path: &str| {
+        let at = format!("{}{root}", server.address);
+        crate::test_server::finish(crate::test_server::grevy(&["export", path, "-s", &at]))
+    };
+    let (code, _, err) = export("/c", "/");
+    assert!(code == 0 && err.contains("/zookeeper: left out"), "{err}");
+    assert!(export("/c", "/zookeeper").1.contains("/zookeeper/hosts"));
+    assert_eq!(export("", "/").2, "");
+    server.ok(&["setAcl", "/zookeeper", "world:anyone:a"]);
+    assert_eq!(
+        export("", "/").0,
+        0,
+        "the servers' own znode may be protected"
+    );
 }
 
 #[test]

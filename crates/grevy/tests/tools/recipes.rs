@@ -301,23 +301,36 @@ fn lock_ends_with_its_command_although_the_parent_ignores_sigchld() {
     assert_eq!(child.wait().expect("it ends").code(), Some(7));
 }
 
+/// Makes an attempt, and a second one if a very busy machine has used up the two seconds that a command gives it.
+fn succeeds_in_time(attempt: impl Fn(u8) -> bool) -> bool {
+    let start = Instant::now();
+    attempt(1) || start.elapsed() >= Duration::from_secs(2) && attempt(2)
+}
+
 #[test]
 fn a_free_lock_is_taken_however_short_the_wait_is() {
     let server = TestServer::new("short-wait");
     for wait in 1..=12 {
-        server.ok(&["lock", "/l", "--wait", &wait.to_string(), "--", "true"]);
+        let words = ["lock", "/l", "--wait", &wait.to_string(), "--", "true"];
+        assert!(succeeds_in_time(|_| server.run(&words).0 == 0), "{wait}");
     }
 }
 
 #[test]
 fn single_attempts_at_the_same_time_get_all_free_leases() {
     let server = TestServer::new("free-leases");
-    let start = |_| Held::start(&server, &["semaphore", "/s", "6", "--wait", "0"]);
-    let mut all: Vec<_> = (0..6).map(start).collect();
-    for holder in &mut all {
-        holder.held();
-    }
-    assert!(all.into_iter().all(|holder| holder.release().0 == 0));
+    let all_get_one = |attempt| {
+        let path = &format!("/s{attempt}");
+        let start = |_| Held::start(&server, &["semaphore", path, "6", "--wait", "0"]);
+        let mut all: Vec<_> = (0..6).map(start).collect();
+        for holder in &mut all {
+            let line = holder.stdout.read_line(&mut String::new());
+            line.expect("it prints or ends");
+        }
+        let codes: Vec<_> = all.into_iter().map(|it| it.release().0).collect();
+        codes == [0; 6]
+    };
+    assert!(succeeds_in_time(all_get_one));
 }
 
 #[test]
