@@ -12,6 +12,7 @@ from .paths import REPOSITORY, WORK
 
 # The commands, formats and protocols of this commit keep working.
 RELEASED = "78ef0f6"
+MACROS = ["clap_derive", "proc-macro2", "quote", "syn", "tokio-macros"]
 
 
 @alone("released")
@@ -37,6 +38,8 @@ def released_binary() -> Path:
         # These would have the same names, and writing to them would change the originals.
         subprocess.run(["find", target, "-name", "*grevy*", "-prune", "-exec", "rm", "-rf", "{}", "+"], check=True)
     command = ["cargo", "build", "--quiet", "--locked", "--package", "grevy"]
+    # The present profile does not optimise macros. With other settings, all crates that use them would be compiled again.
+    command += [f"--config=profile.dev.package.{crate}.opt-level=0" for crate in MACROS]
     subprocess.run(command, cwd=source, check=True, env=os.environ | {"CARGO_TARGET_DIR": str(target)})
     shutil.copy(target / "debug" / "grevy", folder / "unfinished")
     (folder / "unfinished").rename(binary)
