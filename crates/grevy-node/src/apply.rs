@@ -26,7 +26,7 @@ const SLICE: usize = if cfg!(debug_assertions) { 1 } else { 1024 };
 const STEP: usize = if SLICE < 32 { SLICE } else { 32 };
 /// Finding this many watchers takes about as long as a change.
 const WATCHERS: usize = 256;
-/// Following this many bytes of a deep path takes about as long as a change.
+/// This many bytes of a path with short names take about as long as a change.
 const PATH: usize = 64;
 /// A whole transaction with its reply takes as long as this many changes of a long one, or longer.
 const TXN: usize = 4;

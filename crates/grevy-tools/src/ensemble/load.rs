@@ -72,7 +72,8 @@ pub struct Source<'a> {
 }
 
 impl Source<'_> {
-    /// Returns the answer of each member. The admin server of a host stands in for the first member there that refuses.
+    /// Returns the answer of each member. The admin server of a host stands in for the first member there that refuses,
+    /// unless another member there has answered and could be counted twice.
     fn ask_all(&self, members: &[ServerAddress], view: View) -> Vec<Result<Value, NoReport>> {
         let Some(words) = self.words else {
             return words::each(members, |member| self.ask_admin(&member.address, view));
@@ -83,7 +84,8 @@ impl Source<'_> {
             .iter()
             .zip(&texts)
             .filter(|(_, text)| is_refused(text));
-        let mut hosts = HashSet::new();
+        let answering = members.iter().zip(&texts).filter(|(_, text)| text.is_ok());
+        let mut hosts: HashSet<_> = answering.map(|(member, _)| &member.address.host).collect();
         let first_ones = refusing.filter(|(member, _)| hosts.insert(&member.address.host));
         let first_ones: Vec<_> = first_ones.map(|(member, _)| member.clone()).collect();
         let of_admins = words::each(&first_ones, |member| {
