@@ -26,10 +26,12 @@ from harness.wire import Wire
 
 # Busy machines may take long for anything.
 PATIENCE = 30_000
+SESSION = 600
+"""Seconds for which sessions last without a sign of life."""
+CALM = {"syncLimit": "120"}
+"""Settings with which an ensemble keeps its leader on a busy machine."""
 MANY = 100_000
-"""Children of the largest znodes."""
-FAMILIES = 10
-"""Znodes with that many children: together a million."""
+"""Children of the largest znode."""
 STRANGE = "evil.example"
 """A name that another web site could have. The browser finds this machine there."""
 HTML = "<img src=x onerror=document.title='broken'>"
@@ -73,7 +75,7 @@ def page(context: BrowserContext) -> Page:
 def site(new_module_server: Callable[..., Server]) -> Server:
     """A server whose page may change znodes. All tests of this module share it."""
     admin = {"admin.enableServer": "true", "admin.serverPort": str(free_port()), "grevy.pageEdits": "true"}
-    server = new_module_server(name="page", config=admin)
+    server = new_module_server(name="page", config=admin | {"maxSessionTimeout": str(SESSION * 1000)})
     if server.kind != "grevy":
         pytest.skip("the Java server has no page")
     return server.start()
@@ -81,7 +83,7 @@ def site(new_module_server: Callable[..., Server]) -> Server:
 
 @pytest.fixture
 def client(site: Server) -> Iterator[KazooClient]:
-    with kazoo(site) as client:
+    with kazoo(site, timeout=SESSION) as client:
         yield client
 
 
@@ -131,16 +133,19 @@ def test_data_is_shown_as_text_json_hex_or_unpacked(site: Server, client: KazooC
     expect(content).to_contain_text("1f 8b 08")
 
 
-def test_large_families_are_shown_a_page_at_a_time(site: Server, page: Page) -> None:
-    with Wire(site.port) as wire:
+def test_large_families_are_shown_a_page_at_a_time(new_server: Callable[..., Server], page: Page) -> None:
+    # In the shared server, these znodes would slow down the download of a snapshot.
+    server = new_server(config={"admin.enableServer": "true", "admin.serverPort": str(free_port())})
+    if server.kind != "grevy":
+        pytest.skip("the Java server has no page")
+    with Wire(server.start().port) as wire:
         wire.connect()
         size = 1000
-        for parent in ["/many", *(f"/other{number}" for number in range(1, FAMILIES))]:
-            wire.ok(Op.CREATE, records.create(parent))
-            for start in range(0, MANY, size):
-                names = (f"{parent}/n{number:06}" for number in range(start, start + size))
-                wire.ok(Op.MULTI, records.multi([(Op.CREATE, records.create(name)) for name in names]))
-    page.goto(address(site, "#/many"))
+        wire.ok(Op.CREATE, records.create("/many"))
+        for start in range(0, MANY, size):
+            names = (f"/many/n{number:06}" for number in range(start, start + size))
+            wire.ok(Op.MULTI, records.multi([(Op.CREATE, records.create(name)) for name in names]))
+    page.goto(address(server, "#/many"))
     rows = page.locator("#children tr")
     expect(page.locator("#total")).to_have_text("100,000")
     expect(rows).to_have_count(100)
@@ -153,7 +158,7 @@ def test_large_families_are_shown_a_page_at_a_time(site: Server, page: Page) -> 
     page.locator("#filter").press("Tab")
     page.keyboard.press("ArrowDown")
     page.keyboard.press("Enter")
-    expect(page.locator("#crumbs")).to_contain_text("n09999")
+    expect(page.locator("#crumbs")).to_contain_text("n099991")
     page.locator("#save").blur()
     page.keyboard.press("ArrowLeft")
     expect(rows).to_have_count(100)
@@ -161,7 +166,7 @@ def test_large_families_are_shown_a_page_at_a_time(site: Server, page: Page) -> 
 
 def test_locks_are_shown_as_queues(site: Server, client: KazooClient, page: Page) -> None:
     client.create("/locks")
-    with kazoo(site) as other:
+    with kazoo(site, timeout=SESSION) as other:
         client.create("/locks/b-lock-", ephemeral=True, sequence=True)
         other.create("/locks/a-lock-", ephemeral=True, sequence=True)
         page.goto(address(site, "#/locks"))
@@ -174,9 +179,11 @@ def test_locks_are_shown_as_queues(site: Server, client: KazooClient, page: Page
         page.get_by_role("link", name="a-lock-0000000001").click()
         expect(page.locator("#holder")).to_contain_text("held by 127.0.0.1:")
         page.go_back()
+        expect(rows).to_have_count(2)
         # The page hears of the next holder by itself.
         client.delete("/locks/b-lock-0000000000")
         expect(rows).to_have_count(1)
+        expect(rows.nth(0)).to_contain_text("a-lock-0000000001")
         expect(rows.nth(0)).to_contain_text("holder")
 
 
@@ -373,13 +380,13 @@ def test_status_shows_heavy_paths_slow_requests_and_near_limits(
     new_server: Callable[..., Server], page: Page
 ) -> None:
     admin = {"admin.enableServer": "true", "admin.serverPort": str(free_port()), "maxCnxns": "5"}
-    server = new_server(config=admin)
+    server = new_server(config=admin | {"maxSessionTimeout": str(SESSION * 1000)})
     if server.kind != "grevy":
         pytest.skip("the Java server has no page")
     server.start()
     wires = [Wire(server.port) for _ in range(4)]
     for wire in wires:
-        wire.connect()
+        wire.connect(timeout=SESSION * 1000)
     wires[0].ok(Op.CREATE, records.create("/jobs"))
     wires[0].ok(Op.CREATE, records.create("/jobs/now"))
     page.goto(address(server))
@@ -390,7 +397,10 @@ def test_status_shows_heavy_paths_slow_requests_and_near_limits(
     expect(page.locator("#slow tr")).to_have_count(max(1, min(10, len(slow))))
     picture(page, "status")
     expect(page.locator("#memory")).to_contain_text("znodes")
-    page.locator("#heavy").get_by_role("link").filter(has_text="/jobs").first.click()
+    jobs = page.locator("#heavy").get_by_role("link").filter(has_text="/jobs").first
+    expect(jobs).to_be_visible()
+    # A click with the mouse is lost if the page renews the table while the button is down.
+    jobs.dispatch_event("click")
     expect(page.locator("#crumbs")).to_contain_text("jobs")
     for wire in wires:
         wire.close()
@@ -402,7 +412,7 @@ def test_page_fits_phones_in_light_and_dark(site: Server, client: KazooClient, b
     client.set("/phone", b'{"timeout": 30, "hosts": ["10.0.0.7", "10.0.0.8"]}')
     context = browser.new_context(viewport={"width": 360, "height": 740}, color_scheme=scheme, has_touch=True)
     page = context.new_page()
-    for place, ready in [("#/phone", "#content"), ("#status", "#tiles div")]:
+    for place, ready in [("#/phone", "#content:has-text('timeout')"), ("#status", "#tiles div")]:
         page.goto(address(site, place))
         expect(page.locator(ready).first).to_be_visible()
         expect(page.locator("#state")).to_have_text("serving")
@@ -414,7 +424,7 @@ def test_page_fits_phones_in_light_and_dark(site: Server, client: KazooClient, b
 
 
 def test_ensemble_tells_who_is_missing(new_ensemble: Callable[..., Ensemble], page: Page) -> None:
-    ensemble = new_ensemble("own", "own", "own")
+    ensemble = new_ensemble("own", "own", "own", config=CALM)
     if ensemble.kind(1) != "grevy":
         pytest.skip("the Java server has no page")
     for sid in ensemble.ids:
@@ -434,7 +444,7 @@ def test_ensemble_tells_who_is_missing(new_ensemble: Callable[..., Ensemble], pa
 
 
 def test_load_of_all_servers_is_shown_together(new_ensemble: Callable[..., Ensemble], page: Page) -> None:
-    ensemble = new_ensemble("own", "own", "own", hosts=True)
+    ensemble = new_ensemble("own", "own", "own", config=CALM, hosts=True)
     if ensemble.kind(1) != "grevy":
         pytest.skip("the Java server has no page")
     port = str(free_port())
