@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from kazoo.client import KazooClient
 from kazoo.security import make_acl, make_digest_acl
-from playwright.sync_api import Browser, BrowserContext, Page, expect, sync_playwright
+from playwright.sync_api import Browser, BrowserContext, Page, Route, expect, sync_playwright
 
 from harness import records
 from harness.ensemble import Ensemble
@@ -22,6 +22,7 @@ from harness.kazoos import kazoo
 from harness.ports import free_port
 from harness.records import Op
 from harness.server import Server
+from harness.waiting import wait_until
 from harness.wire import Wire
 
 # Busy machines may take long for anything.
@@ -95,6 +96,40 @@ def picture(page: Page, name: str) -> None:
     """Keeps a picture for people, if `INTEROP_PICTURES` names a folder."""
     if folder := os.environ.get("INTEROP_PICTURES"):
         page.screenshot(path=Path(folder) / f"{name}.png")
+
+
+def hold(page: Page, name: str) -> Callable[[], Route]:
+    """Holds back the page's next request for `api/NAME`. Returns a function that waits for this request."""
+    held: list[Route] = []
+    page.route(re.compile(rf"/api/{name}\b"), lambda route: route.fallback() if held else held.append(route))
+
+    def first() -> Route:
+        # Playwright runs handlers only during its own calls.
+        page.wait_for_timeout(10)
+        return held[0]
+
+    return lambda: wait_until(first, f"the page asks for api/{name}")
+
+
+def release(page: Page, route: Route) -> None:
+    """Lets a held request go on, and waits until the page has dealt with the answer."""
+    route.continue_()
+    answer = route.request.response()
+    assert answer is not None
+    # Two more round trips take longer than the page's next step, which may be a request, too.
+    page.evaluate("async () => { for (const _ of [1, 2]) await (await fetch('ready')).text(); }")
+
+
+def sign_in(page: Page, password: str) -> None:
+    page.get_by_role("button", name="Sign in").click()
+    page.get_by_label("User").fill("bob")
+    page.get_by_label("Password").fill(password)
+    page.get_by_label("Password").press("Enter")
+
+
+def write(page: Page, draft: str) -> None:
+    page.get_by_role("button", name="Edit").click()
+    page.get_by_label("New data").fill(draft)
 
 
 def test_data_is_shown_as_text_json_hex_or_unpacked(site: Server, client: KazooClient, page: Page) -> None:
@@ -204,10 +239,7 @@ def test_users_see_what_access_control_lists_allow(site: Server, client: KazooCl
     client.create("/secret", b"treasure", acl=[make_digest_acl("bob", "pass wörd", all=True)])
     page.goto(address(site, "#/secret"))
     expect(page.get_by_role("alert")).to_contain_text("does not allow you this")
-    page.get_by_role("button", name="Sign in").click()
-    page.get_by_label("User").fill("bob")
-    page.get_by_label("Password").fill("pass wörd")
-    page.get_by_label("Password").press("Enter")
+    sign_in(page, "pass wörd")
     expect(page.locator("#content")).to_have_text("treasure")
     expect(page.locator("#user")).to_have_text("digest:bob · sign out")
     page.reload()
@@ -217,22 +249,28 @@ def test_users_see_what_access_control_lists_allow(site: Server, client: KazooCl
     expect(page.locator("#content")).to_be_hidden()
 
 
-def test_old_passwords_are_refused_with_the_next_step(new_server: Callable[..., Server], page: Page) -> None:
+@pytest.fixture
+def guarded(new_server: Callable[..., Server]) -> Server:
+    """A server that serves only bob, once `start_with` has given him a password."""
     admin = {"admin.enableServer": "true", "admin.serverPort": str(free_port()), "sessionRequireClientSASLAuth": "true"}
     admin["authProvider.sasl"] = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
     server = new_server(config=admin)
     if server.kind != "grevy":
         pytest.skip("the Java server has no page")
+    return server
+
+
+def start_with(server: Server, password: str) -> None:
     jaas = server.folder / "jaas.conf"
     module = "org.apache.zookeeper.server.auth.DigestLoginModule"
+    jaas.write_text(f'Server {{ {module} required user_bob="{password}"; }};')
     server.properties["java.security.auth.login.config"] = str(jaas)
+    server.start()
 
-    def start(password: str) -> None:
-        jaas.write_text(f'Server {{ {module} required user_bob="{password}"; }};')
-        server.start()
 
-    start("first")
-    page.goto(address(server, "#/"))
+def test_old_passwords_are_refused_with_the_next_step(guarded: Server, page: Page) -> None:
+    start_with(guarded, "first")
+    page.goto(address(guarded, "#/"))
     expect(page.get_by_role("alert")).to_contain_text("serves only users who sign in")
     page.get_by_role("button", name="Sign in").click()
     page.get_by_label("User").fill("bob")
@@ -241,11 +279,129 @@ def test_old_passwords_are_refused_with_the_next_step(new_server: Callable[..., 
         page.get_by_label("Password").press("Enter")
         expect(page.locator("#denied")).to_be_hidden() if is_right else expect(page.locator("#denied")).to_be_visible()
     expect(page.locator("#acl")).to_contain_text("world:anyone")
-    server.stop()
+    guarded.stop()
     expect(page.locator("#trouble")).to_contain_text("does not answer")
-    start("second")
+    start_with(guarded, "second")
     expect(page.locator("#trouble")).to_contain_text("Sign in again")
     expect(page.locator("#user")).to_have_text("Sign in again")
+
+
+def test_late_refusal_of_a_stranger_signs_nobody_out(guarded: Server, page: Page) -> None:
+    start_with(guarded, "first")
+    held = hold(page, "znode")
+    page.goto(address(guarded, "#/"))
+    request = held()
+    sign_in(page, "first")
+    expect(page.locator("#acl")).to_contain_text("world:anyone")
+    release(page, request)
+    expect(page.locator("#user")).to_have_text("digest:bob · sign out")
+    expect(page.locator("#trouble")).to_be_hidden()
+
+
+def test_late_answer_about_a_stranger_leaves_user_and_draft(site: Server, page: Page) -> None:
+    held = hold(page, "visitor")
+    page.goto(address(site, "#/"))
+    request = held()
+    sign_in(page, "any")
+    write(page, "draft")
+    release(page, request)
+    expect(page.get_by_label("New data")).to_be_visible()
+    expect(page.locator("#user")).to_have_text("digest:bob · sign out")
+
+
+def test_drafts_survive_signing_in_but_not_out(site: Server, page: Page) -> None:
+    page.goto(address(site, "#/"))
+    write(page, "draft")
+    held = hold(page, "visitor")
+    sign_in(page, "cancelled")
+    request = held()
+    page.locator("#leave").click()
+    release(page, request)
+    expect(page.locator("#user")).to_have_text("Sign in")
+    sign_in(page, "any")
+    expect(page.locator("#user")).to_have_text("digest:bob · sign out")
+    expect(page.get_by_label("New data")).to_be_visible()
+    expect(page.get_by_label("New data")).to_have_value("draft")
+    page.locator("#user").click()
+    expect(page.get_by_label("New data")).to_be_hidden()
+
+
+@pytest.mark.parametrize("change", ["set", "conflict", "create", "delete"])
+def test_late_answer_to_a_change_leaves_the_next_draft(
+    site: Server, client: KazooClient, page: Page, change: str
+) -> None:
+    first, second = f"/late-{change}/first", f"/late-{change}/second"
+    client.create(first, b"one", makepath=True)
+    client.create(second, b"two")
+    held = hold(page, "edit")
+    page.goto(address(site, f"#{first}"))
+    if change == "delete":
+        page.once("dialog", lambda dialog: dialog.accept())
+        page.get_by_role("button", name="Delete").click()
+    elif change == "create":
+        page.get_by_role("button", name="New child").click()
+        page.get_by_label("Name", exact=True).fill("new")
+        page.get_by_role("button", name="Create").click()
+    else:
+        write(page, "mine")
+        page.get_by_role("button", name="Save").click()
+    request = held()
+    if change == "conflict":
+        client.set(first, b"theirs")
+    page.goto(address(site, f"#{second}"))
+    expect(page.locator("#content")).to_have_text("two")
+    write(page, "draft")
+    release(page, request)
+    expect(page.locator("#conflict")).to_be_hidden()
+    if change == "conflict":
+        expect(page.locator("#trouble")).to_contain_text(f"Your change of {first} was not confirmed")
+    page.get_by_role("button", name="Save").click()
+    expect(page.locator("#content")).to_have_text("draft")
+    assert client.get(second)[0] == b"draft"
+    left = client.get(first)[0] if client.exists(first) else None
+    assert left == {"set": b"mine", "conflict": b"theirs", "create": b"one", "delete": None}[change]
+
+
+def test_znode_cannot_be_changed_before_it_is_shown(site: Server, client: KazooClient, page: Page) -> None:
+    client.create("/before", b"old")
+    client.create("/after", b"new")
+    page.goto(address(site, "#/before"))
+    expect(page.get_by_role("button", name="Delete")).to_be_visible()
+    page.route(re.compile("/api/znode.*after"), lambda route: route.abort())
+    page.goto(address(site, "#/after"))
+    expect(page.locator("#trouble")).to_contain_text("does not answer")
+    for part in ["#content", "#edit", "#add", "#delete"]:
+        expect(page.locator(part)).to_be_hidden()
+
+
+def test_draft_is_sent_once_and_replaces_no_other_znode(site: Server, client: KazooClient, page: Page) -> None:
+    client.create("/again", b"old")
+    held = hold(page, "edit")
+    page.goto(address(site, "#/again"))
+    write(page, "mine")
+    client.delete("/again")
+    client.create("/again", b"another")
+    expect(page.locator("#content")).to_have_text("another")
+    page.get_by_role("button", name="Save").click()
+    expect(page.locator("#conflict")).to_contain_text("deleted this znode and created it again")
+    expect(page.locator("#difference")).to_have_text("- another\n+ mine\n")
+    page.get_by_role("button", name="Replace version 0").dblclick()
+    request = held()
+    expect(page.get_by_label("New data")).not_to_be_editable()
+    assert client.get("/again")[0] == b"another"
+    release(page, request)
+    expect(page.locator("#content")).to_have_text("mine")
+    expect(page.locator("#editor")).to_be_hidden()
+
+
+def test_change_before_the_stream_begins_is_shown(site: Server, client: KazooClient, page: Page) -> None:
+    client.create("/gap", b"one")
+    held = hold(page, "changes")
+    page.goto(address(site, "#/gap"))
+    expect(page.locator("#content")).to_have_text("one")
+    client.set("/gap", b"two")
+    held().continue_()
+    expect(page.locator("#content")).to_have_text("two")
 
 
 def test_drafts_survive_a_restart_of_the_server(new_server: Callable[..., Server], page: Page) -> None:
@@ -255,8 +411,7 @@ def test_drafts_survive_a_restart_of_the_server(new_server: Callable[..., Server
         pytest.skip("the Java server has no page")
     server.start()
     page.goto(address(server, "#/"))
-    page.get_by_role("button", name="Edit").click()
-    page.get_by_label("New data").fill("draft")
+    write(page, "draft")
     server.stop()
     expect(page.locator("#state")).to_contain_text("no answer")
     server.start()

@@ -1,6 +1,7 @@
 // @ts-check
 "use strict";
-/* Rules for this page: no framework, nothing from elsewhere, and users' texts only as text nodes. */
+/* Rules for this page: no framework, nothing from elsewhere, and users' texts only as text nodes.
+ * Answers may come late: check after each `await` that the user, the znode and the editor are still the same. */
 
 /** @typedef {Record<string, any>} Facts */
 /** @typedef {Node | string} Content */
@@ -99,10 +100,11 @@ const command = async name => (await ask(`${BASE}/${name}`)).json();
 /** @param {string} name @param {Record<string, unknown>} parameters @param {RequestInit} [options] */
 async function api(name, parameters, options = {}) {
   const query = Object.entries(parameters).map(([key, value]) => `${key}=${encodeURIComponent(String(value))}`);
+  const mine = logins;
   try {
     return await ask(`api/${name}?${query.join("&")}`, { headers: credentials(), ...options });
   } catch (error) {
-    if (!(error instanceof Refused) || error.status !== 401) throw error;
+    if (!(error instanceof Refused) || error.status !== 401 || mine !== logins) throw error;
     if (credentials().Authorization) {
       isExpired = true;
       sessionStorage.removeItem("credentials");
@@ -116,12 +118,12 @@ const facts = async (name, parameters) => (await api(name, parameters)).json();
 
 /** Saves the rest of an answer as a file. @param {Promise<Response>} asked @param {(answer: Response) => string} name */
 async function download(asked, name) {
+  say("trouble", "");
   try {
     const answer = await asked;
     const address = URL.createObjectURL(await answer.blob());
     make("a", { href: address, download: name(answer) }).click();
     setTimeout(() => URL.revokeObjectURL(address), 60000);
-    say("trouble", "");
   } catch (error) {
     say("trouble", reason(error));
   }

@@ -1,17 +1,24 @@
 /* Changes by the user */
 
-/** What the editor does, and the version that its text is based on. @type {Facts | null} */
+/** The editor's operation, and the znode that its text is based on. @typedef {{operation: "set" | "create", base: Facts}} Draft */
+/** @type {Draft | null} */
 let editing = null;
 
+/** Keeps the text as it is while it is under way, because the editor closes after that. @param {boolean} isSent */
+function freeze(isSent) {
+  input("text").readOnly = input("child").readOnly = isSent;
+}
 function closeEditor() {
   editing = null;
+  freeze(false);
   byId("editor").hidden = byId("conflict").hidden = byId("theirs").hidden = true;
   byId("content").hidden = !data.length;
 }
 /** @param {"set" | "create"} operation */
 function openEditor(operation) {
+  if (!znode) return;
   closeEditor();
-  editing = { operation, version: znode?.version };
+  editing = { operation, base: znode };
   byId("editor").hidden = false;
   byId("content").hidden = operation === "set";
   byId("child-part").hidden = operation === "set";
@@ -23,6 +30,7 @@ function openEditor(operation) {
 
 /** @param {Facts} edit */
 async function send(edit) {
+  say("trouble", "");
   await api("edit", {}, { method: "POST", headers: { ...credentials(), "Content-Type": "application/json" }, body: JSON.stringify(edit) });
 }
 /** @param {string} text */
@@ -43,33 +51,58 @@ function difference(theirs, mine) {
   return [...part(a, "-", "bad"), ...part(b, "+", "good")];
 }
 
+/** Shows the znode as it is now beside the draft, and lets the user choose. @param {Draft} draft */
+async function showConflict(draft) {
+  const { base } = draft, now = await facts("znode", { path: base.path });
+  if (draft !== editing) throw new Error("Somebody else has changed this znode since you opened it.");
+  draft.base = now;
+  const theirs = dataOf(now);
+  byId("conflict").hidden = byId("theirs").hidden = false;
+  byId("conflict-text").textContent = now.czxid === base.czxid ?
+    `Not saved: somebody else has changed this znode since you opened it (version ${base.version}, now ${now.version}).` :
+    "Not saved: somebody else has deleted this znode and created it again since you opened it.";
+  byId("difference").replaceChildren(...difference(decode(theirs) ?? hex(theirs), input("text").value));
+  byId("submit").textContent = `Replace version ${now.version}`;
+  void load();
+}
+
+/** Tells why a change has failed. Names its znode if the user has gone on. @param {unknown} error @param {string} target @param {boolean} isHere */
+const complain = (error, target, isHere) => say("trouble", (isHere ? "" : `Your change of ${plain(target)} was not confirmed. `) + reason(error));
+
 async function submit() {
-  if (!editing) return;
-  const { operation, version } = editing, text = input("text").value, here = path;
-  const target = operation === "set" ? here : join(here, input("child").value);
+  const mine = editing;
+  if (!mine || input("text").readOnly) return;
+  const { operation, base } = mine;
+  const target = operation === "set" ? base.path : join(base.path, input("child").value);
+  freeze(true);
   try {
-    await send({ operation, path: target, version, dataBase64: encode(text) });
+    // Versions begin anew in a znode that is created again, so the server would see no conflict.
+    if (operation === "set" && BigInt(znode?.czxid ?? 0) > BigInt(base.czxid)) return await showConflict(mine);
+    try {
+      await send({ operation, path: target, version: base.version, dataBase64: encode(input("text").value) });
+    } catch (error) {
+      if (error instanceof Refused && error.status === 409 && operation === "set") return await showConflict(mine);
+      throw error;
+    }
+    if (mine !== editing) return;
     closeEditor();
     if (operation === "create") location.hash = link(target);
-    else await load();
+    else void load();
   } catch (error) {
-    if (!(error instanceof Refused) || error.status !== 409 || operation !== "set") return say("trouble", reason(error));
-    const now = await facts("znode", { path: here });
-    await showZnode(now);
-    editing = { operation, version: now.version };
-    byId("conflict").hidden = byId("theirs").hidden = false;
-    byId("conflict-text").textContent = `Not saved: somebody else has changed this znode since you opened it (version ${version}, now ${now.version}).`;
-    byId("difference").replaceChildren(...difference(decode(data) ?? hex(data), text));
-    byId("submit").textContent = `Replace version ${now.version}`;
+    complain(error, target, mine === editing);
+  } finally {
+    if (mine === editing) freeze(false);
   }
 }
 
 async function remove() {
   if (!znode || !confirm(`Delete ${path}?`)) return;
+  const { path: target, version } = znode, draft = editing;
+  const isHere = () => znode?.path === target && editing === draft;
   try {
-    await send({ operation: "delete", path, version: znode.version });
-    location.hash = link(above(path));
+    await send({ operation: "delete", path: target, version });
+    if (isHere()) location.hash = link(above(target));
   } catch (error) {
-    say("trouble", reason(error));
+    complain(error, target, isHere());
   }
 }

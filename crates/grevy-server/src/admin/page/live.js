@@ -4,6 +4,7 @@
 function follow() {
   following.abort();
   following = new AbortController();
+  byId("live").textContent = "";
   if (!byId("data").hidden && !document.hidden) void hear(path, following.signal);
 }
 
@@ -15,8 +16,11 @@ async function hear(top, signal) {
       const answer = await api("changes", { path: top }, { signal });
       const reader = /** @type {ReadableStream<Uint8Array<ArrayBuffer>>} */ (answer.body).pipeThrough(new TextDecoderStream()).getReader();
       byId("live").textContent = "as they happen";
+      // The stream lacks the changes between the last reading and its own start.
+      soon();
       for (let rest = ""; ;) {
         const { done, value } = await reader.read();
+        if (signal.aborted) return;
         if (done) break;
         const lines = (rest + value).split("\n");
         rest = lines.pop() ?? "";
@@ -25,12 +29,13 @@ async function hear(top, signal) {
       byId("live").textContent = pause > 3000 ? "paused: there are too many" : "interrupted";
     } catch (error) {
       if (signal.aborted) return;
-      // A server that comes back may have other settings.
-      isIdentified = false;
       byId("live").textContent = error instanceof Refused ? `interrupted: ${reason(error)}` : "interrupted";
     }
     await new Promise(done => setTimeout(done, pause));
-    if (!signal.aborted) soon();
+    if (signal.aborted) return;
+    // A server that comes back may have other settings.
+    isIdentified = false;
+    soon();
   }
 }
 
@@ -55,6 +60,9 @@ function soon() {
   isPlanned = true;
   setTimeout(() => {
     isPlanned = false;
-    if (!byId("data").hidden) void load().then(() => fresh.clear());
+    if (byId("data").hidden) return;
+    // A new reading drops the one before, so a slow server would never get an answer shown.
+    if (isLoading) soon();
+    else void load().then(() => fresh.clear());
   }, 1000);
 }

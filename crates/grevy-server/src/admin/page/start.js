@@ -11,7 +11,10 @@ function route() {
   }
   say("trouble", "");
   round = 0;
-  if (!isData) return following.abort();
+  if (!isData) {
+    leave();
+    return void identify();
+  }
   try {
     visit(decodeURIComponent(place).replace(/(?<=.)\/+$/, ""));
   } catch (error) {
@@ -22,7 +25,7 @@ function route() {
 /** @param {string} id @param {string} event @param {(event: Event) => unknown} act */
 const on = (id, event, act) => byId(id).addEventListener(event, event === "submit" ? e => (e.preventDefault(), act(e)) : act);
 const login = /** @type {HTMLDialogElement} */ (byId("login"));
-on("user", "click", () => credentials().Authorization ? become(null) : (say("denied", ""), login.showModal()));
+on("user", "click", () => credentials().Authorization ? become(null) : openLogin());
 on("leave", "click", () => login.close());
 on("login", "submit", signIn);
 on("go", "submit", () => {
@@ -42,17 +45,24 @@ on("filter", "input", () => (shown = PAGE, load()));
 on("queue", "change", () => load());
 on("format", "change", () => showData());
 on("more", "click", () => (shown += PAGE, load()));
-on("save", "click", () => download(api("data", { path }, { signal: null }), () => path.split("/").pop() || "root"));
-on("export", "click", () => download(api("export", { path }, { signal: null }), () => (path.split("/").pop() || "all") + ".jsonl"));
+on("save", "click", () => {
+  const name = path.split("/").pop() || "root";
+  return download(api("data", { path }, { signal: null }), () => name);
+});
+on("export", "click", () => {
+  const name = path.split("/").pop() || "all";
+  return download(api("export", { path }, { signal: null }), () => name + ".jsonl");
+});
 on("snapshot", "click", () => download(ask(`${BASE}/snapshot`, { method: "POST", headers: { Authorization: "ip", ...credentials() }, signal: null }),
   answer => "snapshot." + (answer.headers.get("last_zxid") ?? "").replace("0x", "")));
 on("edit", "click", () => openEditor("set"));
 on("add", "click", () => openEditor("create"));
 on("delete", "click", remove);
-on("cancel", "click", closeEditor);
+on("cancel", "click", () => (say("trouble", ""), closeEditor()));
 on("theirs", "click", closeEditor);
 on("editor", "submit", submit);
-document.addEventListener("visibilitychange", follow);
+// A hidden tab does not notice that the server restarts with other settings.
+document.addEventListener("visibilitychange", () => (isIdentified = false, follow()));
 document.addEventListener("keydown", event => {
   const at = /** @type {HTMLElement} */ (event.target);
   if (byId("data").hidden || login.open || event.ctrlKey || event.metaKey || event.altKey || at.closest("input, textarea, select, pre")) return;
@@ -66,4 +76,6 @@ document.addEventListener("keydown", event => {
 });
 addEventListener("hashchange", route);
 /** @type {HTMLAnchorElement} */ (byId("commands")).href = BASE;
-void identify().then(route).then(refresh);
+showUser();
+route();
+void refresh();

@@ -185,7 +185,9 @@ async function refresh() {
       if (isDue) {
         const stop = fetch("may-stop", { cache: "no-store", signal: AbortSignal.timeout(10000) }).then(answer => answer.json());
         warnings(...await Promise.all([command("limits"), stop]), m);
-        told = await facts("load", {}).catch(error => ({ refusal: reason(error) }));
+        const mine = logins, heard = await facts("load", {}).catch(error => ({ refusal: reason(error) }));
+        // Each user sees other paths.
+        told = mine === logins ? heard : {};
         showLoad();
         await connections().catch(error => fill("connections", [], reason(error)));
       }

@@ -8,7 +8,9 @@ const LONGEST_TEXT = 1 << 20, LONGEST_HEX = 16 << 10, LONGEST_UNPACKED = 4 << 20
 const SESSIONS = 400;
 
 let path = "/", shown = PAGE, turn = 0;
-/** The znode as it was last read. @type {Facts | null} */
+/** Whether the newest reading is under way, and whether the last one has failed. */
+let isLoading = false, hasFailed = false;
+/** The znode at `path` as it was last read; null until then. @type {Facts | null} */
 let znode = null;
 /** @type {Uint8Array<ArrayBuffer>} */
 let data = new Uint8Array();
@@ -16,28 +18,38 @@ let data = new Uint8Array();
 let fresh = new Set();
 let following = new AbortController();
 
+/** Forgets the znode and its editor, and drops the answers that are under way. */
+function leave() {
+  turn++;
+  znode = null;
+  hasFailed = false;
+  following.abort();
+  closeEditor();
+  for (const id of ["edit", "add", "delete"]) byId(id).hidden = true;
+}
+
 /** Opens a znode. @param {string} next */
 function visit(next) {
+  leave();
   path = next;
   shown = PAGE;
-  znode = null;
   fresh = new Set();
   input("filter").value = "";
   input("queue").checked = false;
   input("format").value = "auto";
   byId("changes").replaceChildren();
-  closeEditor();
   const names = path.split("/").filter(Boolean);
   const crumbs = names.map((name, at) => make("a", { href: link("/" + names.slice(0, at + 1).join("/")) }, plain(name)));
   byId("crumbs").replaceChildren(make("a", { href: "#/" }, "/"), ...crumbs.flatMap((crumb, at) => at ? [" / ", crumb] : [" ", crumb]));
   byId("crumbs").lastElementChild?.setAttribute("aria-current", "page");
-  void load(true);
+  void load();
   follow();
 }
 
-/** Reads the znode and its children anew. @param {boolean} [isFirst] */
-async function load(isFirst = false) {
+/** Reads the znode and its children anew. */
+async function load() {
   const mine = ++turn;
+  isLoading = true;
   try {
     // At the start, the server may not have served yet.
     if (!isIdentified) await identify();
@@ -46,23 +58,30 @@ async function load(isFirst = false) {
     const found = await facts("znode", { path });
     let below = await list();
     // Locks and elections are queues of ephemeral znodes.
-    if (mine === turn && isFirst && below.total > 0 && below.sequential === below.total && below.children[0]?.kind === "ephemeral") {
+    if (mine === turn && !znode && below.total > 0 && below.sequential === below.total && below.children[0]?.kind === "ephemeral") {
       input("queue").checked = true;
       below = await list();
     }
     if (mine !== turn) return;
-    say("trouble", "");
+    // The message about a refused change stays.
+    if (hasFailed) say("trouble", "");
+    hasFailed = false;
     byId("columns").hidden = false;
     showChildren(below);
     await showZnode(found);
   } catch (error) {
     if (mine !== turn) return;
+    hasFailed = true;
     say("trouble", reason(error));
     // A text that the user has begun stays, and so does a znode whose server restarts.
-    byId("columns").hidden = error instanceof Refused && error.status < 500 && !editing;
+    byId("columns").hidden = !editing && (!znode || error instanceof Refused && error.status < 500);
+  } finally {
+    if (mine === turn) isLoading = false;
   }
 }
 
+/** The facts behind the rows that are shown. */
+let listed = "";
 /** @param {Facts} below */
 function showChildren(below) {
   const isQueue = input("queue").checked, filter = input("filter").value;
@@ -76,6 +95,10 @@ function showChildren(below) {
   /** @param {string[]} names */
   const heads = names => make("tr", {}, ...names.map(name => make("th", ["version", "changed", "since"].includes(name) ? { class: "wide" } : {}, name)));
   byId("heads").replaceChildren(heads(isQueue ? ["name", "place", "client", "since"] : ["name", "children", "data", "version", "changed"]));
+  // A click is lost if its link is replaced while the button is down.
+  const before = listed;
+  listed = JSON.stringify([path, isQueue, filter, children, [...fresh], new Date().toDateString()]);
+  if (listed === before) return;
   const focused = document.activeElement?.getAttribute("href");
   // Several readers of a lock can hold it together, up to the first writer.
   let readers = 0;
@@ -119,14 +142,14 @@ function allowed(letters) {
 }
 
 /** @param {Facts} found */
+const dataOf = found => Uint8Array.from(atob(found.dataBase64 ?? ""), c => c.charCodeAt(0));
+
+/** @param {Facts} found */
 async function showZnode(found) {
-  const isSame = znode?.mzxid === found.mzxid && znode?.path === found.path;
+  // A server that has restarted may show or hide the data of the same version.
+  const isSame = znode?.mzxid === found.mzxid && znode?.dataBase64 === found.dataBase64;
   znode = found;
-  if (!isSame) {
-    const text = atob(found.dataBase64 ?? "");
-    data = Uint8Array.from(text, c => c.charCodeAt(0));
-    await showData();
-  }
+  if (!isSame) data = dataOf(found);
   byId("length").textContent = found.dataBase64 === null && isDataShown ? "null" : bytes(found.dataLength);
   const isEphemeral = found.kind === "ephemeral";
   byId("holder").hidden = !isEphemeral;
@@ -144,6 +167,7 @@ async function showZnode(found) {
   byId("add").hidden = !edits || !found.may.includes("c") || isEphemeral;
   byId("delete").hidden = !edits || path === "/" || found.numChildren > 0;
   void findOwners();
+  if (!isSame) await showData();
 }
 
 /** The bytes as text; null if they are something else. @param {Uint8Array} bytes */
@@ -214,11 +238,12 @@ async function unpack(packed) {
 const joined = async parts => new Uint8Array(await new Blob(parts).arrayBuffer());
 
 async function showData() {
+  if (!znode) return;
   const format = input("format").value, wanted = data, notes = [];
   let seen = data;
   if (format === "unpacked" || format === "auto") {
     const result = await unpack(data);
-    if (wanted !== data) return;
+    if (!znode || wanted !== data || format !== input("format").value) return;
     if (result) {
       seen = result[0];
       notes.push(result[1] ? `unpacked: ${bytes(seen.length)}` : `unpacked: the first ${bytes(LONGEST_UNPACKED)}`);
@@ -227,7 +252,7 @@ async function showData() {
   const text = format === "hex" ? null : format === "text" ? new TextDecoder().decode(seen) : decode(seen);
   const json = text === null || format === "text" ? null : indent(text);
   if (format === "json" && json === null) notes.push("This data is not JSON.");
-  if (!znode?.isComplete) notes.push("Only the beginning is shown. Download the data to see all of it.");
+  if (!znode.isComplete) notes.push("Only the beginning is shown. Download the data to see all of it.");
   else if (text === null && seen.length > LONGEST_HEX) notes.push(`The first ${bytes(LONGEST_HEX)} are shown.`);
   else if (text !== null && text.length > LONGEST_TEXT) notes.push(`The first ${number(LONGEST_TEXT)} characters are shown.`);
   byId("content").className = text === null ? "hex" : "";

@@ -6,6 +6,11 @@ let edits = false, isDataShown = true, isIdentified = false;
 /** Whether the server has refused a login that it took before. */
 let isExpired = false;
 
+/** Number of times that somebody has signed in or out. An answer from before says nothing about the present user. */
+let logins = 0;
+/** The password that the open dialog has sent, until the server answers. @type {{known: string} | null} */
+let attempt = null;
+
 /** Names the user, if there is one. @param {string[]} [identities] */
 function showUser(identities = []) {
   const name = identities.find(id => !id.startsWith("ip:") && id !== "super:");
@@ -14,39 +19,49 @@ function showUser(identities = []) {
 }
 
 async function identify() {
-  try {
-    const visitor = await facts("visitor", {});
-    edits = visitor.edits;
-    isDataShown = visitor.data;
-    isIdentified = true;
-    showUser(visitor.identities);
-  } catch {
-    // The next request is refused for the same reason, and tells it.
-    isIdentified = false;
-    showUser();
-  }
+  const mine = logins;
+  // After a failure, the next request is refused for the same reason, and tells it.
+  const visitor = await facts("visitor", {}).catch(() => null);
+  if (mine !== logins) return;
+  isIdentified = visitor !== null;
+  showUser(visitor?.identities);
+  if (!visitor) return;
+  edits = visitor.edits;
+  isDataShown = visitor.data;
 }
 
 /** Uses other credentials, or none. @param {string | null} known */
-async function become(known) {
-  isExpired = false;
+function become(known) {
+  logins++;
+  isExpired = isIdentified = false;
   if (known) sessionStorage.setItem("credentials", known);
   else sessionStorage.removeItem("credentials");
-  await identify();
-  znode = null;
-  route();
+  showUser();
+  if (!known || !editing) return route();
+  // The user may have signed in just to save this draft.
+  say("trouble", "");
+  void load();
+  follow();
+}
+
+function openLogin() {
+  attempt = null;
+  say("denied", "");
+  login.showModal();
 }
 
 /** Signs in, unless the server knows that it is the wrong password. */
 async function signIn() {
-  const known = encode(`${input("name").value}:${input("password").value}`);
+  if (attempt) return;
+  const mine = attempt = { known: encode(`${input("name").value}:${input("password").value}`) };
   input("password").value = "";
-  try {
-    await ask("api/visitor", { headers: { Authorization: `Basic ${known}` } });
-  } catch (error) {
-    say("denied", reason(error));
+  const denial = await ask("api/visitor", { headers: { Authorization: `Basic ${mine.known}` } }).then(() => null, reason);
+  if (mine !== attempt || !login.open) return;
+  attempt = null;
+  if (denial !== null) {
+    say("denied", denial);
     return input("password").focus();
   }
   login.close();
-  return become(known);
+  become(mine.known);
 }
