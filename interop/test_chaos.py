@@ -194,8 +194,8 @@ def test_chaos(new_ensemble, network, kinds, request, tmp_path):
         chaos = Chaos(ensemble, network, shims, load, chance)
         load.progress(100)
         end = time.monotonic() + SECONDS
-        while time.monotonic() < end:
+        # A busy machine needs more time for enough faults.
+        while time.monotonic() < end or len(chaos.done) <= SECONDS / 15:
             chaos.some()
             chaos.heal()
-    assert len(chaos.done) > SECONDS / 15, f"too few faults: {chaos.done}"
     load.judge({"epochs": 2, "resumed": 20, "events": 100})

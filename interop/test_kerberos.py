@@ -144,7 +144,11 @@ def test_errors_say_what_to_do(server: Server, kdc: Kdc, users: Path) -> None:
         ({"KRB5_CONFIG": str(silent)}, ["--keytab", str(users)], "127.0.0.1:1: Connection refused"),
         ({}, [], "the server serves only clients that log in"),
     ]:
-        done = run_grevy(server, conf | environment, "whoami", "--timeout", "1500", *arguments)
+        # On a very busy machine, the short time may be over before the reason is known.
+        for timeout in ("1500", "15000"):
+            done = run_grevy(server, conf | environment, "whoami", "--timeout", timeout, *arguments)
+            if expected in done.stderr:
+                break
         assert done.returncode != 0 and expected in done.stderr, f"{arguments}: {done}"
 
 

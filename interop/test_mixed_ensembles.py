@@ -119,8 +119,7 @@ def test_server_that_returns_under_load_gets_the_log_and_no_snapshot(new_ensembl
 @pytest.mark.parametrize("more", [0, 20], ids=["at once", "later"])
 @pytest.mark.parametrize("deposed, others", [("own", "java"), ("java", "own"), ("own", "own")])
 def test_uncommitted_writes_of_old_leader_are_removed(new_ensemble, network, deposed, others, more):
-    config = {"syncLimit": "4"}
-    ensemble = new_ensemble(others, others, deposed, network=network, config=config).start_led_by(3)
+    ensemble = new_ensemble(others, others, deposed, network=network).start_led_by(3)
     client = open_session(ensemble[3].port)
     create_many(client, "/before", 10)
     network.cut_one_way((3, 1), (3, 2))

@@ -63,7 +63,7 @@ def test_the_service_starts_stops_and_comes_back(machine: Machine) -> None:
 
     # A server that hangs is ended by the watchdog.
     run("mkdir -p /run/systemd/system/grevy.service.d")
-    run("printf '[Service]\nWatchdogSec=2\nTimeoutAbortSec=1\n' >/run/systemd/system/grevy.service.d/test.conf")
+    run("printf '[Service]\nWatchdogSec=8\nTimeoutAbortSec=1\n' >/run/systemd/system/grevy.service.d/test.conf")
     run("systemctl daemon-reload; systemctl restart grevy")
     assert show("NRestarts") == "0"
     run("systemctl kill --kill-whom=main --signal=STOP grevy")

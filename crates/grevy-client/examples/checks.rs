@@ -292,8 +292,10 @@ async fn restart(client: &Client, minor: u32) -> Check {
     println!("restart");
     std::io::stdin().read_line(&mut String::new())?;
     client.connected().await?;
-    expect(client.session_id() == session, "the session is the same")?;
+    // The client may not have noticed the loss yet, and only a read can be tried again then.
     let retry = grevy_client::RetryPolicy::default();
+    retry.run(|| client.exists("/r")).await?;
+    expect(client.session_id() == session, "the session is the same")?;
     retry.run(|| client.set_data("/r", b"1", None)).await?;
     expect(
         data.changed().await?.kind == EventType::NodeDataChanged,

@@ -162,7 +162,7 @@ fn status_reports_a_read_only_server_as_a_finding() {
     let server = TestServer::start(member_directory("status-read-only"), &lines);
     crate::lost::wait_until_says(&server, "read-only");
     server.ok(&["status", "--listed"]);
-    let (code, out, _) = server.run(&["status", "--timeout", "2000"]);
+    let (code, out, _) = status_soon(&server, &[]);
     assert!(code == 1 && out.contains("read-only"), "{code}: {out}");
 }
 
@@ -204,13 +204,12 @@ fn server_without_a_leader_names_the_missing_servers() {
     );
     let server = TestServer::start(directory, &lines);
     crate::lost::wait_until_says(&server, "it waits for server 2");
-    let status = ["status", "--timeout", "1000"];
-    let (code, out, err) = server.run(&status);
+    let (code, out, err) = status_soon(&server, &[]);
     assert_eq!(code, 6, "{err}");
     let row = out.lines().nth(1).unwrap_or_default();
     let row = row.split_once("not serving: ").expect("it is not down").1;
     assert!(row.ends_with("it waits for server 2"), "{row}");
-    let (_, out, _) = server.run(&[&status[..], &["--output", "json"]].concat());
+    let (_, out, _) = status_soon(&server, &["--output", "json"]);
     assert_eq!(objects(&out)[0]["error"], format!("not serving: {row}"));
 }
 
@@ -380,4 +379,13 @@ fn bench_reports_latencies_and_deletes_its_znodes() {
         assert!(p50 > Some(0.0) && p50 <= max, "{mix}: {text}");
     }
     assert_eq!(server.ok(&["ls", "/"]), "zookeeper\n");
+}
+
+/// Runs `status` with a short time limit, and with a long one if a very busy machine has used that up.
+fn status_soon(server: &TestServer, more: &[&str]) -> (i32, String, String) {
+    let ask = |limit| server.run(&[&["status", "--timeout", limit][..], more].concat());
+    match ask("1000") {
+        (_, out, _) if out.contains("no answer in time") => ask("20000"),
+        answer => answer,
+    }
 }

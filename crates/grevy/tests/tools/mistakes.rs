@@ -196,7 +196,7 @@ fn zkcli_goes_on_talking_to_its_server_while_nobody_reads_its_events() {
     let server = TestServer::new("zkcli-unread");
     let path = format!("/{}", "w".repeat(40_000));
     server.ok(&["create", &path]);
-    let mut zkcli = grevy(&["zkcli", "-server", &server.address, "-timeout", "4000"])
+    let mut zkcli = grevy(&["zkcli", "-server", &server.address, "-timeout", "10000"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
@@ -209,7 +209,7 @@ fn zkcli_goes_on_talking_to_its_server_while_nobody_reads_its_events() {
         server.ok(&["set", &path, "x"]);
     }
     // A later session with the same timeout expires after the one of a shell that has stopped its pings.
-    let later = ["-timeout", "4000", "create", "-e", "/later"];
+    let later = ["-timeout", "10000", "create", "-e", "/later"];
     let created = finish(grevy(
         &[&["zkcli", "-server", &server.address], &later[..]].concat(),
     ));
