@@ -12,9 +12,10 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import NodeExistsError
 
 from harness.jars import server_classpath
+from harness.jvm import java
 from harness.kazoos import kazoo
 from harness.paths import REPOSITORY
-from harness.server import JVM_FLAGS, grevy_binary
+from harness.server import grevy_binary
 from harness.waiting import wait_until
 
 PAGE = REPOSITORY / "docs" / "migration.md"
@@ -25,7 +26,7 @@ data=$(sed -n 's/^dataDir=//p' "$ZOOCFGDIR/zoo.cfg")
 pid=$data/zookeeper_server.pid
 case $1 in
     start)
-        nohup java {flags} -cp {classpath} org.apache.zookeeper.server.quorum.QuorumPeerMain "$ZOOCFGDIR/zoo.cfg" \
+        nohup {java} org.apache.zookeeper.server.quorum.QuorumPeerMain "$ZOOCFGDIR/zoo.cfg" \
             >>"$ZOOCFGDIR/server.log" 2>&1 </dev/null &
         echo -n $! >"$pid"
         ;;
@@ -53,8 +54,8 @@ def install(folder: Path) -> dict[str, str]:
     shutil.copytree(REPOSITORY / "bin", new)
     (new / "grevy").symlink_to(grevy_binary())
     script = old / "zkServer.sh"
-    flags = " ".join([*JVM_FLAGS, "-Djute.maxbuffer=2000000"])
-    script.write_text(OLD_SCRIPT.replace("{flags}", flags).replace("{classpath}", server_classpath()))
+    command = " ".join([*java(server_classpath()), "-Djute.maxbuffer=2000000"])
+    script.write_text(OLD_SCRIPT.replace("{java}", command))
     script.chmod(0o755)
     return {"OLD": str(old.parent), "NEW": str(new.parent), "ZOO_LOG_DIR": str(folder)}
 

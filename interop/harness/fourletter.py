@@ -10,6 +10,17 @@ def ask(port: int, word: str, timeout: float = 10.0) -> str:
         return read_all(sock).decode()
 
 
+def serves(port: int) -> bool:
+    """Returns true if the server says that it serves clients.
+
+    The timeout is short, because a Java server that is still starting may accept a connection and never answer.
+    """
+    try:
+        return "Mode:" in ask(port, "srvr", timeout=1)
+    except OSError:
+        return False
+
+
 def read_all(sock: socket.socket) -> bytes:
     """Reads to the end of the stream. A connection reset also counts as the end."""
     received = b""

@@ -61,7 +61,8 @@ def _compile(folder: str, libraries: str, target: str) -> str:
     if not stamp.exists() or stamp.read_text() != digest:
         shutil.rmtree(classes, ignore_errors=True)
         classes.mkdir(parents=True)
-        compiler = ["javac", "-Xlint:deprecation,rawtypes,unchecked", "-d", classes, "-cp", libraries]
+        compiler = ["javac", "-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC"]
+        compiler += ["-Xlint:deprecation,rawtypes,unchecked", "-d", classes, "-cp", libraries]
         subprocess.run([*compiler, *sources], check=True)
         stamp.write_text(digest)
     return f"{classes}:{libraries}"
@@ -84,8 +85,11 @@ def _fetch(pom: str, folder: str, *properties: str) -> str:
 
 
 if __name__ == "__main__":
+    from .jvm import prepare
+
     for one in VERSIONS:
         server_classpath(one)
     metrics_classpath()
     programs_classpath()
     kafka_programs_classpath()
+    prepare()

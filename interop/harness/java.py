@@ -3,7 +3,7 @@
 import subprocess
 
 from .jars import programs_classpath
-from .server import JVM_FLAGS
+from .jvm import java
 
 
 def run_java(
@@ -15,9 +15,9 @@ def run_java(
     properties: dict[str, str] | None = None,
 ):
     """Runs a Java program to its end. Returns the finished process with its output."""
-    command = ["java", *JVM_FLAGS, "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"]
+    command = [*java(classpath or programs_classpath()), "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"]
     command += [f"-D{name}={value}" for name, value in (properties or {}).items()]
-    command += ["-cp", classpath or programs_classpath(), main, *map(str, arguments)]
+    command += [main, *map(str, arguments)]
     return subprocess.run(command, input=input, capture_output=True, text=True, timeout=timeout)
 
 

@@ -8,11 +8,10 @@ from pathlib import Path
 from kazoo.exceptions import NoNodeError
 
 from .jars import kafka_classpath, kafka_programs_classpath
+from .jvm import java
 from .kazoos import kazoo
 from .ports import free_port
 from .waiting import wait_until
-
-_JVM = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"]
 
 
 class Broker:
@@ -39,8 +38,8 @@ class Broker:
     def spawn(self) -> "Broker":
         config = self.folder / "server.properties"
         config.write_text("".join(f"{key}={value}\n" for key, value in self._config().items()))
-        command = ["java", "-Xmx320m", *_JVM, "-Dorg.slf4j.simpleLogger.defaultLogLevel=info"]
-        command += ["-cp", kafka_classpath(), "kafka.Kafka", config]
+        command = [*java(kafka_classpath(), heap="320m"), "-Dorg.slf4j.simpleLogger.defaultLogLevel=info"]
+        command += ["kafka.Kafka", config]
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.folder)
         return self
@@ -92,8 +91,8 @@ class User:
     """Runs `KafkaUser.java`, which executes commands on the brokers."""
 
     def __init__(self, *brokers: Broker):
-        command = ["java", "-Xmx256m", *_JVM, "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"]
-        command += ["-cp", kafka_programs_classpath(), "KafkaUser", ",".join(broker.address for broker in brokers)]
+        command = [*java(kafka_programs_classpath()), "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"]
+        command += ["KafkaUser", ",".join(broker.address for broker in brokers)]
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def __call__(self, *command) -> str:

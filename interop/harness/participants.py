@@ -9,7 +9,7 @@ from pathlib import Path
 
 from .examples import example
 from .jars import programs_classpath
-from .server import JVM_FLAGS
+from .jvm import java
 
 PATIENCE = 60
 
@@ -83,4 +83,4 @@ def _rust_program() -> str:
 
 def _java_program(address: str) -> list[str]:
     logging = "-Dorg.slf4j.simpleLogger.defaultLogLevel=off"
-    return ["java", *JVM_FLAGS, logging, "-cp", programs_classpath(), "Participant", address]
+    return [*java(programs_classpath()), logging, "Participant", address]

@@ -7,14 +7,11 @@ from pathlib import Path
 
 from . import fourletter
 from .jars import NEWEST, metrics_classpath, server_classpath
+from .jvm import SERVER_MAIN, java
 from .paths import REPOSITORY
 from .ports import free_port
 from .versions import released_binary
 from .waiting import wait_until
-
-# Test machines have few cores. A small heap, the serial garbage collector and only the first compiler make Java
-# start fastest.
-JVM_FLAGS = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"]
 
 DEFAULTS = {
     "tickTime": "2000",
@@ -93,14 +90,7 @@ class Server:
         return self
 
     def serves(self) -> bool:
-        """Returns true if the server says that it serves clients.
-
-        The timeout is short, because a Java server that is still starting may accept a connection and never answer.
-        """
-        try:
-            return "Mode:" in fourletter.ask(self.port, "srvr", timeout=1)
-        except OSError:
-            return False
+        return fourletter.serves(self.port)
 
     def alive(self) -> bool:
         return self.process is not None and self.process.poll() is None
@@ -169,11 +159,10 @@ class JavaServer(Server):
         defaults = {"org.slf4j.simpleLogger.defaultLogLevel": "info", "file.encoding": "UTF-8"}
         properties = defaults | self.properties
         defines = [f"-D{name}={value}" for name, value in properties.items()]
-        main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
         classpath = server_classpath(self.version)
         if "prometheus" in self.config.get("metricsProvider.className", ""):
             classpath += f":{metrics_classpath()}"
-        return ["java", *JVM_FLAGS, *defines, "-cp", classpath, main, str(self.folder / "zoo.cfg")]
+        return [*java(classpath), *defines, SERVER_MAIN, str(self.folder / "zoo.cfg")]
 
 
 class GrevyServer(Server):
