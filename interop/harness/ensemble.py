@@ -5,7 +5,7 @@ from . import fourletter
 from .network import Network
 from .ports import free_port
 from .trees import SUPER_DIGEST, Changed, differences, walk
-from .waiting import wait_until
+from .waiting import wait_for_servers, wait_until
 from .wire import Wire
 
 CONFIG = {
@@ -134,7 +134,7 @@ class Ensemble:
 
     def await_mode(self, sid: int) -> str:
         """Returns the mode of a server as soon as it answers with one."""
-        return wait_until(lambda: self.mode(sid), f"server {sid} of {self} serves")
+        return wait_for_servers(lambda: self.mode(sid), f"server {sid} of {self} serves")
 
     def await_no_mode(self, sid: int) -> None:
         """Waits until a server says that it does not serve, or has ended. A late answer does not count."""
@@ -163,12 +163,12 @@ class Ensemble:
             leader = self.leader()
             return leader if among is None or leader in among else None
 
-        return wait_until(found, f"{self} has a leader", seconds=seconds)
+        return wait_for_servers(found, f"{self} has a leader", seconds=seconds)
 
     def await_serving(self, *ids: int, seconds: float = 30):
         """Waits until the given servers (default: all) serve and the ensemble has a leader."""
         ids = ids or self.ids
-        wait_until(lambda: all(self.mode(sid) for sid in ids), f"{list(ids)} of {self} serve", seconds=seconds)
+        wait_for_servers(lambda: all(self.mode(sid) for sid in ids), f"{list(ids)} of {self} serve", seconds=seconds)
         self.await_leader(seconds)
 
     def await_same(self, *ids: int, seconds: float = 30) -> int:

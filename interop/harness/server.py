@@ -11,7 +11,7 @@ from .jvm import SERVER_MAIN, java
 from .paths import REPOSITORY
 from .ports import free_port
 from .versions import released_binary
-from .waiting import wait_until
+from .waiting import wait_for_servers
 
 DEFAULTS = {
     "tickTime": "2000",
@@ -84,7 +84,7 @@ class Server:
 
     def wait(self) -> "Server":
         """Waits until the process serves clients."""
-        wait_until(self._serves_or_died, f"{self} serves", seconds=60)
+        wait_for_servers(self._serves_or_died, f"{self} serves", seconds=60)
         if not self.alive():
             raise RuntimeError(f"{self} ended with {self.process.returncode} at its start:\n{self.log_tail()}")
         return self
