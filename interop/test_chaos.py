@@ -190,7 +190,7 @@ def test_chaos(new_ensemble, network, kinds, request, tmp_path):
     for sid, shim in shims.items():
         ensemble[sid].environment = shim.environment
     ensemble.start()
-    with Load(ensemble, count=6, seed=seed, rate=60) as load:
+    with Load(ensemble, count=6, seed=seed, rate=60, steady=True) as load:
         chaos = Chaos(ensemble, network, shims, load, chance)
         load.progress(100)
         end = time.monotonic() + SECONDS

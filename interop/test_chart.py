@@ -30,6 +30,7 @@ for ((n = 1; ; n++)); do
         [ $? = 4 ] && break
     done
     echo "$n $begin $(date +%s%3N)"
+    sleep 0.05
 done
 """
 

@@ -205,7 +205,7 @@ def test_server_with_full_disk_rejoins_when_there_is_room(new_ensemble, new_serv
     with Tmpfs(new_server.folder / "disk") as full:
         ensemble = new_ensemble("own", "own", "own", config=CONFIG, data={1: full.folder / "data"})
         ensemble.start_led_by(3)
-        with Load(ensemble) as load:
+        with Load(ensemble, steady=True) as load:
             client = open_session(ensemble.port(3))
             for number in range(12):
                 client.ok(Op.CREATE, records.create(f"/large-{number}", bytes(100_000)))

@@ -85,7 +85,7 @@ def test_the_page_leads_to_grevy_and_back(new_ensemble, tmp_path):
     def write() -> None:
         client = KazooClient(servers, timeout=20.0, connection_retry={"max_tries": -1, "max_delay": 1})
         client.start(60)
-        while not ends.is_set():
+        while not ends.wait(0.01):
             path = f"/written-{len(written)}"
             try:
                 client.retry(client.create, path)

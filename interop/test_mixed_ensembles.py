@@ -106,7 +106,7 @@ def test_server_that_returns_under_load_gets_the_log_and_no_snapshot(new_ensembl
     before = snapshots_sent()
     ensemble.stop(1)
     create_many(client, "/after", 5000)
-    with Load(ensemble) as load:
+    with Load(ensemble, steady=True) as load:
         load.progress()
         ensemble.start(1)
         ensemble.await_serving()

@@ -100,7 +100,7 @@ def test_only_one_server_at_a_time_gets_leave_to_stop(ensemble):
 
 
 class Writer:
-    """Sets a znode's data as fast as it can. Each request names the version that it replaces. So it can be repeated if
+    """Sets a znode's data. Each request names the version that it replaces. So it can be repeated if
     its answer got lost, and takes effect once."""
 
     def __init__(self, client: KazooClient, path: str) -> None:
@@ -169,7 +169,8 @@ def test_kazoo_goes_on_through_ten_rolling_restarts(ensemble, request):
     writers = [Writer(client, f"/{number}") for number, client in enumerate(clients[:6])]
 
     def write(writer: Writer) -> None:
-        while not ends.is_set():
+        # Without a pause, the writers would take a whole processor from the servers.
+        while not ends.wait(0.01):
             writer.write()
 
     # Any other failure ends the thread, and is seen in the result.

@@ -1,5 +1,6 @@
 """Clients that send random writes and reads, set watches, and record everything, even while servers fail."""
 
+import math
 import random
 import socket
 import threading
@@ -61,6 +62,8 @@ class Client(threading.Thread):
         self.servers, self.history = servers, history
         self.acknowledged = 0
         self.failure = None
+        self.slow_from = math.inf
+        """The moment from which the client sends at a quarter of its rate."""
         self._old = old
         self._random = random.Random(seed)
         self._pause, self._depth, self._timeout = 1 / rate, depth, timeout
@@ -134,7 +137,8 @@ class Client(threading.Thread):
                     talk.until(0)
                     self._forget()
                 return
-            talk.idle(self._random.expovariate(1 / self._pause))
+            pause = self._pause if time.monotonic() < self.slow_from else 4 * self._pause
+            talk.idle(self._random.expovariate(1 / pause))
         talk.send(Op.CLOSE_SESSION, ())
         talk.until(0)
 

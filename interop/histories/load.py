@@ -1,7 +1,9 @@
 """Runs clients on an ensemble, and checks everything they saw."""
 
+import math
 import re
 import threading
+import time
 
 from harness.waiting import wait_until
 
@@ -16,14 +18,19 @@ JAVA_MAY = {"P8", "P15"}
 new leader, and a Java server may send a newer event before an older reply.
 """
 
+BUSY_SECONDS = 1.5
+"""Seconds for which clients keep their full rate after `progress`. The fault that follows thus meets the whole load."""
+
 
 class Load:
     """Runs clients on an ensemble, as a context manager. Call `judge` afterwards.
 
-    Each client uses all servers, and skips those that are not running.
+    Each client uses all servers, and skips those that are not running. While a test only waits for servers, the
+    clients slow down and leave the processors to them. With `steady`, they keep their rate.
     """
 
-    def __init__(self, ensemble, count=6, seed=0, **options):
+    def __init__(self, ensemble, count=6, seed=0, steady=False, **options):
+        self._steady = steady
         self.ensemble, self.history = ensemble, History()
         self.servers = {sid: (ensemble.port(sid), ensemble.kind(sid)) for sid in ensemble.ids}
         self.clients = [
@@ -59,9 +66,12 @@ class Load:
     def progress(self, count: int = 150, seconds: float = 30):
         """Waits until `count` more requests have been answered."""
         self._replaced()
+        self._slow_down_at(math.inf)
         enough = self.acknowledged + count
         wait_until(lambda: self.acknowledged >= enough or self._failure(), f"{count} more answers", seconds=seconds)
         assert not self._failure(), self._failure()
+        if not self._steady:
+            self._slow_down_at(time.monotonic() + BUSY_SECONDS)
 
     def judge(self, least: dict[str, int] | None = None, java_may=frozenset()) -> Verdict:
         """Waits until all servers have the same state. Fails if a guarantee was broken or too little happened."""
@@ -95,6 +105,10 @@ class Load:
             # A Java follower applies what a quorum has logged, while its own log may still be behind.
             wait_until(lambda: read().reaches(last), f"the files of {server} have the transaction {last:#x}")
         return read()
+
+    def _slow_down_at(self, moment: float):
+        for client in self.clients:
+            client.slow_from = moment
 
     def _keep_files(self):
         while not self._ended.wait(0.2):
