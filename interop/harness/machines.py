@@ -1,6 +1,7 @@
 """A small Debian system that runs systemd, in namespaces of its own."""
 
 import os
+import shlex
 import shutil
 import subprocess
 from pathlib import Path
@@ -8,11 +9,14 @@ from pathlib import Path
 import pytest
 
 from .commands import kill_all
+from .images import PACKAGES
 from .once import alone
 from .paths import WORK
 from .waiting import wait_until
 
 SYSTEM = WORK / "systemd.tar"
+# The layer with Debian's files, which `packaging/build image` keeps.
+BASE = PACKAGES / ".base-amd64.tar"
 
 # Arguments: archive of the system, folder for it, name. systemd gets a control group without others above it.
 BOOT = r"""
@@ -60,6 +64,18 @@ find "$1/groups/$2" -depth -type d -exec rmdir {} +
 """
 
 
+def _foundation() -> list[str]:
+    """Returns mmdebstrap's options for all but systemd. Unpacking the image's layer is quicker than installing."""
+    if not BASE.exists():
+        return ["--variant=minbase"]
+    return [
+        "--variant=custom",
+        f'--setup-hook=tar -xf {shlex.quote(str(BASE))} -C "$1" --exclude=./dev --exclude=./etc/apt',
+        # This user belongs to the image.
+        '--customize-hook=chroot "$1" userdel zookeeper',
+    ]
+
+
 class Machine:
     """A running system."""
 
@@ -81,7 +97,7 @@ class Machine:
             sources = sources if sources.exists() else Path("/etc/apt/sources.list")
             release = Path("/etc/os-release").read_text().split("VERSION_CODENAME=")[1].split()[0]
             made = SYSTEM.with_suffix(".new")
-            options = ["--quiet", "--format=tar", "--variant=minbase", "--include=systemd,procps"]
+            options = ["--quiet", "--format=tar", "--include=systemd,procps", *_foundation()]
             options += ["--dpkgopt=force-unsafe-io", "--dpkgopt=path-exclude=/usr/share/doc/*"]
             command = ["mmdebstrap", *options, release, str(made), str(sources)]
             ran = subprocess.run(command, capture_output=True, text=True, check=False)
