@@ -19,6 +19,24 @@ def pytest_addoption(parser):
     parser.addoption("--sequences", type=int, default=None, help="differential: how many sequences a profile")
 
 
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(items):
+    """Starts the lengthy tests first, so that no worker is left alone with one at the end.
+
+    With `--dist worksteal`, each worker begins with an equal slice of the list, and steals from the end of others.
+    """
+    workers = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+    if workers == 1:
+        return
+    lengthy = [item for item in items if item.get_closest_marker("lengthy")]
+    ordered = [item for item in items if item not in lengthy]
+    start = 0
+    for worker in range(workers):
+        ordered[start:start] = lengthy[worker::workers]
+        start += (len(items) - start) // (workers - worker)
+    items[:] = ordered
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item):
     report = yield

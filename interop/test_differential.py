@@ -34,6 +34,7 @@ SEQUENCES = 250
 """Default number of sequences for each profile."""
 
 
+@pytest.mark.lengthy
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("profile", PROFILES)
 def test_random_sequences(profile, new_module_server, request):

@@ -49,7 +49,7 @@ def test_servers_are_killed_and_restarted_under_load(new_ensemble, mix):
 
 # The first run builds the released version.
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("former", ["java", "grevy released"])
+@pytest.mark.parametrize("former", ["java", pytest.param("grevy released", marks=pytest.mark.lengthy)])
 def test_all_servers_are_replaced_one_by_one_and_back(new_ensemble, former):
     """Replaces servers with the kind under test, and then back. The leader is always the last one."""
     ensemble = new_ensemble(former, former, former).start_led_by(3)

@@ -43,6 +43,7 @@ def test_tls_between_servers(new_ensemble, tmp_path: Path, java: str) -> None:
     lose_leaders(new_ensemble("own", "own", java, config=config).start_led_by(3), "3.5" in java or "3.6" in java)
 
 
+@pytest.mark.lengthy
 @pytest.mark.timeout(600)
 def test_servers_change_over_to_tls_and_back_while_clients_write(new_ensemble, tmp_path: Path) -> None:
     stores = Certificates(tmp_path).ensemble_config()

@@ -16,6 +16,7 @@ pytestmark = [
     pytest.mark.skipif(not shutil.which("mmdebstrap"), reason="no mmdebstrap"),
     # The first run makes the system.
     pytest.mark.timeout(600),
+    pytest.mark.lengthy,
 ]
 
 
