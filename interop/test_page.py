@@ -59,6 +59,8 @@ def context(browser: Browser) -> Iterator[BrowserContext]:
     """A browser window of its own, in which no script may fail."""
     context = browser.new_context(viewport={"width": 1200, "height": 800}, accept_downloads=True)
     context.set_default_timeout(PATIENCE)
+    # The page would give up on requests that tests hold back.
+    context.add_init_script("AbortSignal.timeout = () => new AbortController().signal")
     errors: list[str] = []
     context.on("weberror", lambda error: errors.append(str(error.error)))
     context.on("console", lambda said: errors.append(said.text) if "Content Security" in said.text else None)
@@ -416,6 +418,8 @@ def test_drafts_survive_a_restart_of_the_server(new_server: Callable[..., Server
     expect(page.locator("#state")).to_contain_text("no answer")
     server.start()
     expect(page.locator("#live")).to_have_text("as they happen")
+    # The message goes a second later and moves the button, which would lose a click.
+    expect(page.locator("#trouble")).to_be_hidden()
     page.get_by_role("button", name="Save").click()
     expect(page.locator("#content")).to_have_text("draft")
 
@@ -472,7 +476,8 @@ def test_data_subtrees_and_snapshots_are_downloaded(site: Server, client: KazooC
 
     def download(name: str) -> tuple[str, bytes]:
         with page.expect_download() as downloading:
-            page.get_by_role("button", name=name, exact=True).click()
+            # A click with the mouse is lost if the status fills in and moves the button.
+            page.get_by_role("button", name=name, exact=True).press("Enter")
         return downloading.value.suggested_filename, downloading.value.path().read_bytes()
 
     page.goto(address(site, "#/down"))

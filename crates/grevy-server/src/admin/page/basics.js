@@ -125,6 +125,7 @@ async function download(asked, name) {
     make("a", { href: address, download: name(answer) }).click();
     setTimeout(() => URL.revokeObjectURL(address), 60000);
   } catch (error) {
+    hasFailed ||= !(error instanceof Refused);
     say("trouble", reason(error));
   }
 }

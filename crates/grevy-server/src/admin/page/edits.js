@@ -1,6 +1,8 @@
 /* Changes by the user */
 
-/** The editor's operation, and the znode that its text is based on. @typedef {{operation: "set" | "create", base: Facts}} Draft */
+/** @typedef {object} Draft
+ * @property {"set" | "create"} operation
+ * @property {Facts} base The znode that the editor's text is based on. */
 /** @type {Draft | null} */
 let editing = null;
 
@@ -67,7 +69,11 @@ async function showConflict(draft) {
 }
 
 /** Tells why a change has failed. Names its znode if the user has gone on. @param {unknown} error @param {string} target @param {boolean} isHere */
-const complain = (error, target, isHere) => say("trouble", (isHere ? "" : `Your change of ${plain(target)} was not confirmed. `) + reason(error));
+function complain(error, target, isHere) {
+  // The next reading shows that the server answers again.
+  hasFailed ||= isHere && !(error instanceof Refused);
+  say("trouble", (isHere ? "" : `Your change of ${plain(target)} was not confirmed. `) + reason(error));
+}
 
 async function submit() {
   const mine = editing;

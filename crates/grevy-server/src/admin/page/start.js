@@ -58,7 +58,12 @@ on("snapshot", "click", () => download(ask(`${BASE}/snapshot`, { method: "POST",
 on("edit", "click", () => openEditor("set"));
 on("add", "click", () => openEditor("create"));
 on("delete", "click", remove);
-on("cancel", "click", () => (say("trouble", ""), closeEditor()));
+on("cancel", "click", () => {
+  say("trouble", "");
+  closeEditor();
+  // Only the draft has kept a znode in view that cannot be read any more.
+  if (hasFailed) void load();
+});
 on("theirs", "click", closeEditor);
 on("editor", "submit", submit);
 // A hidden tab does not notice that the server restarts with other settings.

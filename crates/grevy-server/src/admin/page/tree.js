@@ -58,7 +58,7 @@ async function load() {
     const found = await facts("znode", { path });
     let below = await list();
     // Locks and elections are queues of ephemeral znodes.
-    if (mine === turn && !znode && below.total > 0 && below.sequential === below.total && below.children[0]?.kind === "ephemeral") {
+    if (mine === turn && !znode && !input("filter").value && below.total > 0 && below.sequential === below.total && below.children[0]?.kind === "ephemeral") {
       input("queue").checked = true;
       below = await list();
     }
@@ -153,8 +153,8 @@ async function showZnode(found) {
   byId("length").textContent = found.dataBase64 === null && isDataShown ? "null" : bytes(found.dataLength);
   const isEphemeral = found.kind === "ephemeral";
   byId("holder").hidden = !isEphemeral;
-  byId("holder").replaceChildren("Ephemeral, held by ", make("b", { "data-session": found.ephemeralOwner ?? "" }, found.ephemeralOwner ?? ""), ` since ${exactly(found.ctime)}`);
   if (!isEphemeral) byId("holder").replaceChildren();
+  else if (!isSame) byId("holder").replaceChildren("Ephemeral, held by ", make("b", { "data-session": found.ephemeralOwner }, found.ephemeralOwner), ` since ${exactly(found.ctime)}`);
   byId("acl").replaceChildren(...found.acl.map((/** @type {string} */ entry) => make("li", {}, plain(entry))), make("li", { class: "weak" }, `You may ${allowed(found.may)}.`));
   const kind = found.kind === "ttl" ? `deleted after ${duration(found.ttl)} without children and changes` : found.kind;
   const stat = { kind, version: found.version, created: `${exactly(found.ctime)}, ${found.czxid}`, changed: `${exactly(found.mtime)}, ${found.mzxid}`,

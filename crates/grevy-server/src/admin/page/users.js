@@ -8,7 +8,7 @@ let isExpired = false;
 
 /** Number of times that somebody has signed in or out. An answer from before says nothing about the present user. */
 let logins = 0;
-/** The password that the open dialog has sent, until the server answers. @type {{known: string} | null} */
+/** The password that the open dialog has sent, until the server answers. @type {Record<"known", string> | null} */
 let attempt = null;
 
 /** Names the user, if there is one. @param {string[]} [identities] */
