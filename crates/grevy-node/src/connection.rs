@@ -16,6 +16,7 @@
 
 mod answers;
 mod buffer;
+mod confirming;
 mod dialect;
 mod handshake;
 mod identities;
@@ -48,6 +49,7 @@ use crate::watches::Watches;
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use confirming::Ahead;
 use core::net::IpAddr;
 use core::time::Duration;
 use grevy_proto::reply::{ReplyHeader, encode_reply};
@@ -125,6 +127,7 @@ pub struct Connection {
     session: SessionId,
     /// Whether reads wait until a quorum has confirmed the leader, so that none is stale.
     confirms: bool,
+    ahead: Ahead,
     /// Whether the client sent the read-only byte, and so expects one back.
     read_only_byte: bool,
     /// How to speak with the client.
@@ -166,6 +169,7 @@ impl Connection {
             state: State::New,
             session: SessionId::NONE,
             confirms: false,
+            ahead: Ahead::None,
             read_only_byte: false,
             speaks: SpokenDialect::ZooKeeper,
             timeout_ms: 0,
@@ -226,12 +230,6 @@ impl Connection {
     /// Adds identities that the shell has verified, such as that of a certificate.
     pub fn identify(&mut self, ids: impl IntoIterator<Item = Id>) {
         self.ids = self.ids.iter().cloned().chain(ids).collect();
-    }
-
-    /// Makes reads linearizable: each waits until a quorum has confirmed the leader, after the read
-    /// came. Needless at a server that runs alone.
-    pub fn confirm_reads(&mut self) {
-        self.confirms = true;
     }
 
     /// The connection's counters.
@@ -504,7 +502,14 @@ impl Connection {
                 })
             }
             _ => {
-                let confirmation = self.confirm_for(session, header.xid, op, view);
+                let confirmation = match core::mem::take(&mut self.ahead) {
+                    Ahead::Answered(ErrorCode::Ok) => None,
+                    Ahead::Answered(code) => {
+                        self.reply(header.xid, view.tree.last_zxid(), code);
+                        return Action::None;
+                    }
+                    Ahead::None | Ahead::Asked => self.confirm_for(session, header.xid, op, view),
+                };
                 if self.unanswered.is_empty() {
                     self.answer(header, reader, view.now, view);
                     return Action::None;
@@ -541,36 +546,6 @@ impl Connection {
 
     fn is_read(&self, op: OpCode) -> bool {
         reads::is_read(op) || self.speaks == SpokenDialect::Keeper && reads::dialect::is_read(op)
-    }
-
-    /// Makes the request that has the leader confirmed, if the read needs one. Reads that came at the
-    /// same time share it: it is submitted only after all of them.
-    fn confirm_for<W: Watches>(
-        &mut self,
-        session: SessionId,
-        xid: Xid,
-        op: Option<OpCode>,
-        view: View<'_, W>,
-    ) -> Option<Request<'static>> {
-        let is_needed = self.confirms && op.is_some_and(OpCode::shows_znodes);
-        if !is_needed || self.unanswered.confirms(view.now) {
-            return None;
-        }
-        while self.has_waiting_reads() {
-            self.answer_first(view);
-        }
-        self.unanswered.submit(Submitted {
-            xid,
-            op: OpCode::Sync,
-            received: view.now,
-            len: 0,
-            bytes: auth::len(&self.ids),
-            weight: auth::len(&self.ids),
-            path: 0,
-            dialect: None,
-            confirms: true,
-        });
-        Some(Request::confirmation(session, xid, self.ids.clone()))
     }
 
     /// Closes the connection because `waiting` bytes are too many, and drops them.

@@ -142,9 +142,7 @@ impl Connection {
             return;
         };
         if request.confirms {
-            if code != ErrorCode::Ok {
-                self.refuse_unconfirmed(code, view);
-            }
+            self.confirmed(code, view);
             return self.answer_behind(view);
         }
         // Reads behind a failed sync would get an old state, and many clients never look at a sync's result.
@@ -186,23 +184,6 @@ impl Connection {
             request.path,
         );
         self.answer_behind(view);
-    }
-
-    /// Refuses the reads that waited for a confirmation, because the leader was lost before it.
-    fn refuse_unconfirmed<W: Watches>(&mut self, code: ErrorCode, view: View<'_, W>) {
-        while let Some(read) = self.unanswered.pop_read() {
-            let mut reader = Reader::new(&read.frame);
-            let Ok(header) = RequestHeader::decode(&mut reader) else {
-                continue;
-            };
-            match OpCode::from_wire(header.op) {
-                Some(op) if op.shows_znodes() => {
-                    let zxid = view.tree.last_zxid();
-                    self.reply(header.xid, zxid, code);
-                }
-                _ => self.answer(header, reader, read.received, view),
-            }
-        }
     }
 
     /// Answers the reads behind a request that is over.

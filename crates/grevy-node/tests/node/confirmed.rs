@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use grevy_node::{ClientId, CloseReason, Part};
-use grevy_proto::request::SetWatches;
+use grevy_proto::request::{RequestHeader, SetWatches};
 use grevy_proto::{Encode, ErrorCode, OpCode, SessionId, Xid, Zxid};
 use std::time::Duration;
 
@@ -43,6 +43,49 @@ fn reads_are_answered_once_a_quorum_has_answered() {
         assert_eq!(cluster.replies(at, client), expected);
     }
     assert_eq!(cluster.logged(0), logged, "reads are no transactions");
+}
+
+/// Returns a read of a missing znode, with its number.
+fn read_to_confirm_ahead() -> (Xid, Vec<u8>) {
+    let (xid, op) = (Xid(1000), OpCode::Exists.wire());
+    let mut frame = RequestHeader { xid, op }.to_bytes();
+    "/missing".encode(&mut frame);
+    false.encode(&mut frame);
+    (xid, frame)
+}
+
+#[test]
+fn a_confirmation_ahead_holds_for_one_read() {
+    let (xid, frame) = read_to_confirm_ahead();
+    for (seed, java) in [(7, false), (8, true)] {
+        let (mut cluster, clients) = started(seed, java);
+        for (at, client) in clients.into_iter().enumerate() {
+            assert!(cluster.confirm_ahead(at, client, &frame));
+            assert!(!cluster.is_receptive(at, client));
+            cluster.run_until("the confirmation", SECONDS, |c| c.is_receptive(at, client));
+            assert!(!cluster.confirm_ahead(at, client, &frame), "one is enough");
+            cluster.frame(at, client, &frame);
+            assert_eq!(cluster.replies(at, client), [(xid, ErrorCode::NoNode)]);
+            exists(&mut cluster, at, client, "/missing");
+            assert_eq!(cluster.replies(at, client), [], "the next read waits");
+        }
+    }
+}
+
+#[test]
+fn a_read_whose_confirmation_ahead_has_failed_gets_no_old_state() {
+    let (xid, frame) = read_to_confirm_ahead();
+    let (mut cluster, clients) = started(1, false);
+    let leader = cluster.leader().unwrap();
+    let client = clients[leader];
+    cluster.isolate(leader, true);
+    assert!(cluster.confirm_ahead(leader, client, &frame));
+    cluster.run_within("it gives up", SECONDS, |c| !c.serves(leader));
+    cluster.isolate(leader, false);
+    cluster.run_within("its return", SECONDS, |c| c.serves(leader));
+    cluster.frame(leader, client, &frame);
+    let replies = cluster.replies(leader, client);
+    assert_eq!(replies, [(xid, ErrorCode::ConnectionLoss)]);
 }
 
 #[test]

@@ -316,6 +316,7 @@ impl<'a> ClientAccess<'a> {
         let output_before = wire.conn.buffer().len();
         let expected_before = wire.conn.bytes_expected();
         let awaited = wire.conn.awaited_write();
+        let was_unconfirmed = wire.conn.awaits_confirmation();
         wire.conn.lend_notebook(self.load.lend());
         let result = f(&mut wire.conn);
         let notebook = wire.conn.take_notebook();
@@ -349,11 +350,12 @@ impl<'a> ClientAccess<'a> {
             client.enforce_share(&mut wire);
         }
         let is_parked = wire.is_parked_behind_events();
+        let may_go_on = was_unconfirmed && !wire.conn.awaits_confirmation();
         drop(wire);
         // A connection that is busy sending must also learn that it has to end: its client may
         // never read.
-        if was_idle && !is_idle || was_open && !is_open {
-            let list = match has_replies {
+        if was_idle && !is_idle || was_open && !is_open || may_go_on {
+            let list = match has_replies || may_go_on {
                 true => &self.replied,
                 false => &self.notified,
             };

@@ -152,3 +152,29 @@ fn very_long_writes_at_all_servers_at_once_take_effect() {
     assert_eq!(data(&mut client, 2, 1), [[ROUNDS; 200]]);
     (2..=3).for_each(|id| ensemble.compare(id, 1));
 }
+
+#[test]
+fn long_linearizable_reads_show_the_latest_write_and_keep_their_order() {
+    let ensemble = Ensemble::new("long-latest", "grevy.linearizableReads=true\n");
+    let mut writer = ensemble.client(1);
+    writer.create("/n", b"", 0);
+    writer.create(&path(0), b"", 0);
+    let mut readers = [1, 2, 3].map(|id| ensemble.client(id));
+    let many = [0; 4_000];
+    let frames = [
+        read(1, &many),
+        read(2, &[0]),
+        read(3, &many),
+        read(4, &many),
+    ]
+    .concat();
+    for round in 1..=ROUNDS {
+        for reader in &mut readers {
+            assert_eq!(writer.set(&path(0), &[round]), ErrorCode::Ok);
+            reader.stream.write_all(&frames).expect("they are taken");
+            for xid in 1..=4 {
+                assert_eq!(data(reader, xid, 1), [[round]], "{xid}");
+            }
+        }
+    }
+}

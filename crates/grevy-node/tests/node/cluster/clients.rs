@@ -99,7 +99,26 @@ impl Cluster {
         self.settle(at);
     }
 
-    fn frame(&mut self, at: usize, client: ClientId, bytes: &[u8]) {
+    /// Has the leader confirmed for a frame that is not handed in yet. Returns whether that was needed.
+    pub fn confirm_ahead(&mut self, at: usize, client: ClientId, frame: &[u8]) -> bool {
+        let now = self.now;
+        let run = self.run(at);
+        let view = View {
+            now: now.time,
+            tree: &run.tree,
+            watches: &run.watches,
+            config: run.node.config(),
+        };
+        let request = run.clients.with(client, |c| c.confirm_ahead(frame, view));
+        let Some(request) = request.flatten() else {
+            return false;
+        };
+        run.node.submit(now, &run.tree, client, request);
+        self.settle(at);
+        true
+    }
+
+    pub fn frame(&mut self, at: usize, client: ClientId, bytes: &[u8]) {
         let now = self.now;
         let run = self.run(at);
         let view = View {

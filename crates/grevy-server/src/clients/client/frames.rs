@@ -293,7 +293,13 @@ impl<'b> Frames<'_, 'b> {
             return None;
         }
         if !is_write {
-            return Some(Next::LongRead);
+            let Some(confirmation) = self.wire.conn.confirm_ahead(frame, self.view) else {
+                return Some(Next::LongRead);
+            };
+            self.asked.requests.push(confirmation);
+            // A stopping server must not take the client for idle.
+            self.wire.is_incomplete = true;
+            return Some(Next::Later);
         }
         let weight = cost::weight(op, frame, &self.wire.conn, self.view, intake);
         client.reserve(self.wire, weight);
@@ -433,7 +439,7 @@ pub(super) enum Next {
     /// Nothing special.
     #[default]
     Ready,
-    /// A whole tree, or the answers to all requests before it.
+    /// A whole tree, the answers to all requests before it, or a confirmation of the leader.
     Later,
     /// The thread for long requests.
     LongRead,
