@@ -350,7 +350,11 @@ fn expected_of_part<W>(
             let request = Recursive::decode(reader)?;
             let top = view.tree.get(&request.path);
             let below = top.map_or(0, |top| top.descendant_count());
-            STAT + below.min(request.limit()) * 2 * LIST_ENTRY + own
+            let each = request.path.len() + LIST_ENTRY;
+            let told = below.min(request.limit()).saturating_mul(each);
+            // Znodes that may not be read take time, too, and do not count towards the client's limit.
+            let searched = (below * LIST_ENTRY).min(view.config.output_high_water);
+            STAT + own + told.min(view.config.output_limit) + searched
         }
         _ => STAT,
     })

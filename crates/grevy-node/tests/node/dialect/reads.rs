@@ -210,6 +210,23 @@ fn recursive_lists_go_level_by_level_up_to_their_limit() {
 }
 
 #[test]
+fn recursive_lists_behind_a_write_count_with_hidden_znodes_and_long_paths() {
+    let long = format!("/{}", "x".repeat(500));
+    for (top, limit, least) in [("/a", 1, 5000), (&*long, 100, 50_000)] {
+        let (mut world, client) = world();
+        create(&mut world, &[top]);
+        for number in 0..100 {
+            create(&mut world, &[&format!("{top}/{number}")]);
+        }
+        world.set(client, "/", b"");
+        let path = top.into();
+        world.send(client, OpCode::ListRecursive, &Recursive { path, limit });
+        let expected = world.bytes_expected(client);
+        assert!(expected >= least, "{expected} bytes with the limit {limit}");
+    }
+}
+
+#[test]
 fn checks_outside_of_a_multi_are_reads() {
     let (mut world, client) = world();
     create(&mut world, &["/a"]);
