@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 use grevy_proto::txn::{Txn, TxnEntry, TxnHeader, path_of};
 use grevy_proto::{Decode, DecodeError, Encode, ErrorCode, OpCode, SessionId, Xid};
-use grevy_tree::{Applied, Change, ChangeKind, LongLists, Progress, Tree, prefetch};
+use grevy_tree::{Applied, Change, ChangeKind, LongLists, Pending, Progress, Tree, prefetch};
 
 /// Number of transactions whose znodes are prefetched at once.
 const AHEAD: usize = 32;
@@ -36,6 +36,8 @@ const COLLECTING: usize = 3 * TXN;
 const EVENTS: usize = 2;
 /// Returning this many bytes to the system, or copying them for a snapshot, takes about as long as a change.
 const MOVED: usize = 2048;
+/// Answering reads with this many bytes takes about as long as a change.
+const ANSWERED: usize = 512;
 /// Number of events from which on the writer's reply is sent ahead of them.
 const MANY: usize = 100;
 /// An entry that is longer is decoded without the tree, in bytes.
@@ -179,7 +181,10 @@ impl Node {
         let mut slice = Slice::default();
         loop {
             if serves {
-                self.complete_syncs(now, access.tree(), watches, clients);
+                while self.has_answered_sync() {
+                    self.pause_if_full(now, &mut slice, access, clients);
+                    self.complete_sync(now, access.tree(), watches, clients);
+                }
                 self.refuse_all_due(now, access.tree(), watches, clients);
             }
             let has_more = serves || self.applied < self.peer.committed();
@@ -190,11 +195,7 @@ impl Node {
                 self.is_interrupted = true;
                 break;
             }
-            if slice.is_full() {
-                access.apart(|| ());
-                self.charge_events(now, clients);
-                slice = Slice::default();
-            }
+            self.pause_if_full(now, &mut slice, access, clients);
             if ahead == 0 {
                 ahead = self.look_ahead(access.tree());
             }
@@ -209,7 +210,7 @@ impl Node {
                     origin,
                 } => {
                     let decoded = match entry.len() > LONG {
-                        true => decode_apart(&entry, access),
+                        true => decode_apart(&entry, &self.pending, access),
                         false => {
                             // A short transaction may still give up long lists.
                             access.tree().lend_lists(LongLists::default());
@@ -281,6 +282,23 @@ impl Node {
             }
         }
         true
+    }
+
+    /// Lets others read if the slice is full. Reads that were answered behind writes and syncs count, too.
+    #[inline]
+    fn pause_if_full(
+        &mut self,
+        now: Now,
+        slice: &mut Slice,
+        access: &mut impl Exclusive,
+        clients: &Collector<'_, impl Clients>,
+    ) {
+        slice.changes += clients.take_answered(ANSWERED);
+        if slice.is_full() {
+            access.apart(|| ());
+            self.charge_events(now, clients);
+            *slice = Slice::default();
+        }
     }
 
     /// Charges the writers for the events that were sent since the last call. Returns the work for these, in changes.
@@ -520,12 +538,16 @@ impl Node {
 /// Decodes a long entry and builds its long access control lists, while others may read the tree. Lends these to the tree.
 fn decode_apart<'a>(
     entry: &'a [u8],
+    pending: &Pending,
     access: &mut impl Exclusive,
 ) -> Result<TxnEntry<'a>, DecodeError> {
-    let seed = access.tree().config().hash_seed;
+    let tree = access.tree();
+    let seed = tree.config().hash_seed;
+    let path = path_of(entry).and_then(|path| str::from_utf8(path).ok());
+    let decided = path.and_then(|path| pending.new_list(tree, path));
     let (decoded, lists) = access.apart(|| {
         let decoded = TxnEntry::from_bytes(entry)?;
-        let lists = LongLists::of(&decoded.txn, seed);
+        let lists = LongLists::reusing(&decoded.txn, seed, decided);
         Ok((decoded, lists))
     })?;
     access.tree().lend_lists(lists);

@@ -74,30 +74,28 @@ impl Node {
         }
     }
 
-    /// Completes syncs that the leader has answered, from the state that was committed then.
-    pub(crate) fn complete_syncs(
+    /// Completes the next sync that the leader [has answered](Node::has_answered_sync), from the state that was committed then.
+    pub(crate) fn complete_sync(
         &mut self,
         now: Now,
         tree: &Tree,
         watches: &impl Watches,
         clients: &impl Clients,
     ) {
-        while self.has_answered_sync() {
-            let (session, client, number) = match self.answered_syncs.pop_front() {
-                Some((_, SyncOf::Client(session, client, number))) => (session, client, number),
-                Some((_, SyncOf::Resuming(session, client))) => {
-                    self.caught_up(now, clients, session, client);
-                    continue;
+        match self.answered_syncs.pop_front() {
+            Some((_, SyncOf::Client(session, client, number))) => {
+                if let Some(path) = self.forwarding.take_sync(session, client, number) {
+                    let view = self.view(now, tree, watches);
+                    clients.with(client, |c| {
+                        c.complete(ErrorCode::Ok, |out| path.encode(out), view);
+                    });
+                    self.refuse_due(session, now, tree, watches, clients);
                 }
-                Some((_, SyncOf::Observer(_))) | None => continue,
-            };
-            if let Some(path) = self.forwarding.take_sync(session, client, number) {
-                let view = self.view(now, tree, watches);
-                clients.with(client, |c| {
-                    c.complete(ErrorCode::Ok, |out| path.encode(out), view);
-                });
-                self.refuse_due(session, now, tree, watches, clients);
             }
+            Some((_, SyncOf::Resuming(session, client))) => {
+                self.caught_up(now, clients, session, client);
+            }
+            Some((_, SyncOf::Observer(_))) | None => {}
         }
     }
 }

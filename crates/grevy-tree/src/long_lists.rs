@@ -27,6 +27,11 @@ pub struct LongLists {
 impl LongLists {
     /// Builds the long lists of a transaction, for a tree with this [seed](crate::TreeConfig::hash_seed).
     pub fn of(txn: &Txn<'_>, seed: u64) -> Self {
+        Self::reusing(txn, seed, None)
+    }
+
+    /// Like [`LongLists::of`]. Uses the list that a leader [has built already](crate::Pending::new_list), if that has the same entries.
+    pub fn reusing(txn: &Txn<'_>, seed: u64, mut decided: Option<Arc<AccessList>>) -> Self {
         let parts = match txn {
             Txn::Multi(parts) => parts.as_slice(),
             single => core::slice::from_ref(single),
@@ -37,8 +42,9 @@ impl LongLists {
             _ => None,
         });
         let build = |list: &Vec<Acl>| {
-            let built = AccessList::new(list.clone(), seed);
-            (Arc::new(built), hash_of(list, seed))
+            let same = decided.take_if(|decided| ***decided == **list);
+            let built = same.unwrap_or_else(|| Arc::new(AccessList::new(list.clone(), seed)));
+            (built, hash_of(list, seed))
         };
         let mut entries = 0;
         let long = lists.filter(|list| list.len() >= LONG).take_while(|list| {
@@ -127,6 +133,18 @@ mod tests {
         assert!(Arc::ptr_eq(table.list(numbers[1]), &built));
         table.lent = None;
         assert_eq!([&short, &long].map(|list| table.intern(list)), numbers);
+    }
+
+    #[test]
+    fn a_decided_list_is_used_only_if_it_has_the_same_entries() {
+        let (path, acl, version) = ("/".into(), list("a", LONG), 1);
+        let txn = Txn::SetAcl(SetAclTxn { path, acl, version });
+        for (user, is_used) in [("a", true), ("b", false)] {
+            let decided = Arc::new(AccessList::new(list(user, LONG), 1));
+            let lists = LongLists::reusing(&txn, 1, Some(decided.clone()));
+            assert_eq!(Arc::ptr_eq(&lists.built[0].0, &decided), is_used);
+            assert_eq!(**lists.built[0].0, *list("a", LONG));
+        }
     }
 
     #[test]

@@ -37,6 +37,8 @@ pub(crate) struct Collector<'a, C> {
     waiting: RefCell<Waiting>,
     /// Work that was done for events, in short ones.
     work: Cell<usize>,
+    /// Bytes of the answers that connections have made.
+    answered: Cell<usize>,
     /// Events that were sent to watchers that lag, for each transaction that has any.
     floods: RefCell<Vec<(SessionId, Flood)>>,
 }
@@ -60,6 +62,7 @@ impl<'a, C: Clients> Collector<'a, C> {
             pool,
             waiting: RefCell::default(),
             work: Cell::new(0),
+            answered: Cell::new(0),
             floods: RefCell::default(),
         }
     }
@@ -148,6 +151,12 @@ impl<'a, C: Clients> Collector<'a, C> {
         self.work.take()
     }
 
+    /// Takes the answers that connections have made since the last call, in pieces of `len` bytes. Keeps the remainder.
+    #[inline]
+    pub(crate) fn take_answered(&self, len: usize) -> usize {
+        self.answered.replace(self.answered.get() % len) / len
+    }
+
     /// Takes the events that were sent to watchers that lag, for each transaction with its writer.
     pub(crate) fn take_floods(&self) -> Vec<(SessionId, Flood)> {
         self.floods.take()
@@ -234,7 +243,11 @@ impl<C: Clients> Clients for Collector<'_, C> {
                 waiting.tell(client, self.config, connection);
             }
             drop(waiting);
-            f(connection)
+            let before = connection.buffer().len();
+            let result = f(connection);
+            let grown = connection.buffer().len().saturating_sub(before);
+            self.answered.set(self.answered.get() + grown);
+            result
         })
     }
 

@@ -305,6 +305,24 @@ fn others_may_read_between_transactions_that_are_applied_together() {
 }
 
 #[test]
+fn others_may_read_between_long_answers_behind_syncs() {
+    for (len, pauses) in [(1, 1), (1000, 3)] {
+        let mut world = World::new();
+        let readers = [(); 3].map(|()| world.connect().0);
+        let (writer, _) = world.connect();
+        world.set(writer, "/", &vec![b'x'; len]);
+        for reader in readers {
+            world.send(reader, OpCode::Sync, &PathOnly { path: "/".into() });
+            world.read(reader, OpCode::GetData, "/", false);
+        }
+        world.wholes.clear();
+        world.sync();
+        assert_eq!(world.wholes.len(), pauses, "{len} bytes");
+        assert_eq!(readers.map(|reader| world.frames(reader).len()), [2; 3]);
+    }
+}
+
+#[test]
 fn others_may_read_while_a_long_access_control_list_is_built_and_freed() {
     let mut world = World::new();
     let (client, _) = world.connect();

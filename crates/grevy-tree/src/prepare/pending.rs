@@ -208,6 +208,16 @@ impl Pending {
         tree.in_groups(paths, |hashes| tree.warm_hashes(self.records.warm(hashes)));
     }
 
+    /// Returns the access control list that the last proposed change of a znode has built, if any.
+    pub fn new_list(&self, tree: &Tree, path: &str) -> Option<Arc<AccessList>> {
+        let Hashed { path, hash } = Hashed::new(tree, path);
+        let record = &self.records[self.records.find(hash, path)?];
+        match &record.znode.as_ref()?.acl {
+            PendingAcl::New(list) => Some(list.clone()),
+            PendingAcl::Applied | PendingAcl::Open => None,
+        }
+    }
+
     pub(super) fn begin(&mut self, tree: &Tree) {
         self.digest = self.digest(tree);
     }
