@@ -42,6 +42,8 @@ const AUTH: &[u8] = b"\0\0\0\x04auth";
 const ENTRY: usize = 12;
 /// Identities of fewer bytes add little to a list: an address, and two or three logins.
 const FEW_LOGINS: usize = 256;
+/// Checking identities of this many bytes takes as long as all other work for one part of a read.
+const CHECKED: usize = 1 << 10;
 /// Bytes of a transaction's header.
 const HEADER: usize = 32;
 
@@ -105,17 +107,18 @@ pub fn ephemerals_of(session: SessionId, tree: &Tree) -> usize {
     tree.ephemerals_count_of(session).max(by_len)
 }
 
-/// Returns the [`weight`] of deleting a session's ephemeral znodes, with their events for persistent and recursive
-/// watches. Very many znodes weigh no more than a write that is not long, because they take turns.
+/// Returns the [`weight`] of deleting a session's ephemeral znodes, with their
+/// [events](of_last_events). Very many znodes weigh no more than a write that is not long, because they take turns.
 pub(crate) fn of_end(session: SessionId, tree: &Tree, watches: &WatchTable) -> usize {
     let znodes = LONG.min(ephemerals_of(session, tree) * UNNAMED);
     let events = of_last_events(session, tree, watches);
     (BYTE + PART) * znodes + events.min(MOST_EVENTS as usize)
 }
 
-/// Estimates the [`weight`] of the events for persistent and recursive watches that the end of a session causes.
+/// Estimates the [`weight`] of the events that the end of a session causes for persistent and recursive watches,
+/// and for crowds of others.
 pub(crate) fn of_last_events(session: SessionId, tree: &Tree, watches: &WatchTable) -> usize {
-    if watches.lasting_count() == 0 {
+    if watches.lasting_count() == 0 && !watches.may_have_crowd() {
         return 0;
     }
     let step = tree.ephemerals_count_of(session).div_ceil(SAMPLE).max(1);
@@ -123,8 +126,10 @@ pub(crate) fn of_last_events(session: SessionId, tree: &Tree, watches: &WatchTab
         .ephemeral_znodes(session, 0)
         .step_by(step)
         .map(|it| it.path());
-    let of_deletion =
-        |path: String| watches.lasting_for(ChangeKind::Deleted, &path) * (EVENT + path.len());
+    let of_deletion = |path: String| {
+        let lasting = watches.lasting_for(ChangeKind::Deleted, &path);
+        (lasting + watches.crowd_for(ChangeKind::Deleted, &path)) * (EVENT + path.len())
+    };
     paths.map(of_deletion).sum::<usize>().saturating_mul(step)
 }
 
@@ -169,6 +174,11 @@ pub fn of_logins(op: OpCode, record: &[u8], ids: &[Id]) -> usize {
     };
     let entries = lists.windows(AUTH.len()).filter(|bytes| *bytes == AUTH);
     (entries.count() * each).min(VERY_LONG)
+}
+
+/// Returns the effort for a read that names many znodes. Each may need a check of all the client's identities.
+pub fn of_reads(request: &[u8], ids: &[Id]) -> usize {
+    request.len().saturating_mul(1 + auth::len(ids) / CHECKED)
 }
 
 /// Returns the [`weight`] of the entries that a client's identities [add](of_logins) to a write.

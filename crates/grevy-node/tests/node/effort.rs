@@ -163,7 +163,7 @@ fn a_follower_counts_long_lists_and_no_long_data_before_its_leader_answers() {
 }
 
 /// Returns two sessions without clients, whose ends cause 8,000 events each. Both are due after three ticks.
-fn with_many_watchers() -> (World, Duration) {
+fn with_many_watchers(are_lasting: bool) -> (World, Duration) {
     let (mut world, tick) = (World::new(), NodeConfig::default().tick);
     for name in ["a", "b"] {
         let (client, _) = world.connect_for(2 * tick);
@@ -175,25 +175,34 @@ fn with_many_watchers() -> (World, Duration) {
     }
     for _ in 0..800 {
         let (watcher, _) = world.connect_for(10 * tick);
-        let path = "/".into();
-        world.send(watcher, OpCode::AddWatch, &WatchOf { path, kind: 1 });
+        if are_lasting {
+            let path = "/".into();
+            world.send(watcher, OpCode::AddWatch, &WatchOf { path, kind: 1 });
+            continue;
+        }
+        for number in 0..10 {
+            world.read(watcher, OpCode::Exists, &format!("/a{number}"), true);
+            world.read(watcher, OpCode::Exists, &format!("/b{number}"), true);
+        }
     }
     (world, tick)
 }
 
 #[test]
 fn sessions_with_many_watchers_that_are_due_together_expire_one_after_another() {
-    let (mut world, tick) = with_many_watchers();
-    world.expire(3 * tick);
-    world.expire(Duration::from_millis(1));
-    assert_eq!(world.unsynced().len(), 1, "other writes may go in between");
-    world.advance(Duration::from_millis(10));
-    assert!(world.tree.get("/a0").is_none() && world.tree.get("/b0").is_none());
+    for are_lasting in [true, false] {
+        let (mut world, tick) = with_many_watchers(are_lasting);
+        world.expire(3 * tick);
+        world.expire(Duration::from_millis(1));
+        assert_eq!(world.unsynced().len(), 1, "other writes may go in between");
+        world.advance(Duration::from_millis(10));
+        assert!(world.tree.get("/a0").is_none() && world.tree.get("/b0").is_none());
+    }
 }
 
 #[test]
 fn sessions_that_are_a_tick_late_expire_at_once_whatever_their_events() {
-    let (mut world, tick) = with_many_watchers();
+    let (mut world, tick) = with_many_watchers(true);
     world.expire(5 * tick);
     world.expire(Duration::ZERO);
     assert_eq!(world.unsynced().len(), 2);

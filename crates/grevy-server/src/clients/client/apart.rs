@@ -31,13 +31,14 @@ pub(super) fn takes_long<W>(
     view: View<'_, W>,
 ) -> bool {
     let answer = || answer_len(op, frame, conn, view);
+    let names_many = || effort::of_reads(frame, conn.ids()) >= LONG;
     match op {
         OpCode::Ping | OpCode::Exists | OpCode::GetData | OpCode::SetData => false,
         _ if op.is_change() && effort::of_logins(op, record(frame), conn.ids()) >= LONG => true,
         OpCode::Multi | OpCode::RemoveRecursive if conn.speaks() == SpokenDialect::Keeper => {
             frame.len() >= LONG || removed_below(op, frame, view.tree) >= MANY_ZNODES
         }
-        OpCode::SetWatches | OpCode::SetWatches2 => frame.len() >= LONG,
+        OpCode::SetWatches | OpCode::SetWatches2 => names_many(),
         // These hash a login, or each name of a path.
         OpCode::Auth | OpCode::AddWatch | OpCode::RemoveWatches => frame.len() >= LONG,
         OpCode::GetEphemerals | OpCode::CloseSession => {
@@ -45,7 +46,7 @@ pub(super) fn takes_long<W>(
             effort::ephemerals_of(session, view.tree) >= MANY_ZNODES
         }
         OpCode::GetChildren | OpCode::GetChildren2 => answer() >= LONG_ANSWER,
-        OpCode::MultiRead => frame.len() >= LONG || answer() >= LONG_ANSWER,
+        OpCode::MultiRead => names_many() || answer() >= LONG_ANSWER,
         OpCode::FilteredList | OpCode::ListWithStatAndData | OpCode::ListRecursive => {
             answer() >= LONG_SEARCH
         }
@@ -163,7 +164,7 @@ mod tests {
     use grevy_proto::multi::{MultiOp, encode_multi};
     use grevy_proto::request::{Create, Read};
     use grevy_proto::txn::{CreateKind, CreateTxn, Txn, TxnHeader};
-    use grevy_proto::{Acl, Encode as _, Xid, Zxid};
+    use grevy_proto::{Acl, Encode as _, Id, Xid, Zxid};
     use grevy_tree::{TreeConfig, WatchTable};
     use std::cell::RefCell;
     use std::net::{IpAddr, Ipv4Addr};
@@ -213,7 +214,12 @@ mod tests {
     }
 
     fn is_long(op: OpCode, record: &[u8], tree: &Tree) -> bool {
-        let conn = Connection::new(ClientId(1), IpAddr::V4(Ipv4Addr::LOCALHOST), Time(0));
+        is_long_with(0, op, record, tree)
+    }
+
+    fn is_long_with(logins: usize, op: OpCode, record: &[u8], tree: &Tree) -> bool {
+        let mut conn = Connection::new(ClientId(1), IpAddr::V4(Ipv4Addr::LOCALHOST), Time(0));
+        conn.identify((0..logins).map(|number| Id::new("digest", format!("{number:040}"))));
         let (watches, config) = (RefCell::new(WatchTable::new(1)), NodeConfig::default());
         let view = View {
             now: Time(0),
@@ -245,6 +251,15 @@ mod tests {
         let tree = tree_of(&[]);
         for op in [OpCode::Auth, OpCode::AddWatch, OpCode::RemoveWatches] {
             let found = [1000, LONG].map(|len| is_long(op, &vec![0; len], &tree));
+            assert_eq!(found, [false, true], "{op:?}");
+        }
+    }
+
+    #[test]
+    fn reads_of_many_znodes_take_long_sooner_with_many_logins() {
+        let (tree, record) = (tree_of(&[]), vec![0; LONG / 8]);
+        for op in [OpCode::SetWatches, OpCode::SetWatches2, OpCode::MultiRead] {
+            let found = [3, 250].map(|logins| is_long_with(logins, op, &record, &tree));
             assert_eq!(found, [false, true], "{op:?}");
         }
     }
