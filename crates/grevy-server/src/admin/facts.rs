@@ -184,11 +184,15 @@ pub(super) fn dump(parts: &Parts, _: &Query) -> Facts {
             (expiry.at.millis().to_string(), sessions.into())
         })
         .collect();
-    let ephemerals: Facts = by_session(sessions::ephemerals(parts));
-    object(json!({
-        "expiry_time_to_session_ids": expiries,
-        "session_id_to_ephemeral_paths": ephemerals,
-    }))
+    let ephemerals = by_session(sessions::ephemerals(parts));
+    let mut facts = only("expiry_time_to_session_ids", expiries);
+    facts.insert("session_id_to_ephemeral_paths".into(), ephemerals.into());
+    facts
+}
+
+/// Returns a single fact. `json!` would copy the value, which may take up hundreds of megabytes.
+fn only(key: &str, value: impl Into<Value>) -> Facts {
+    Facts::from_iter([(key.to_owned(), value.into())])
 }
 
 fn by_session(paths: Vec<(SessionId, Vec<String>)>) -> Facts {
@@ -371,8 +375,10 @@ pub(super) fn watch_summary(parts: &Parts, _: &Query) -> Facts {
 }
 
 pub(super) fn watches(parts: &Parts, _: &Query) -> Facts {
-    let sessions = by_session(watches::by_session(parts));
-    object(json!({ "session_id_to_watched_paths": sessions }))
+    match watches::by_session_if_room(parts) {
+        Ok(sessions) => only("session_id_to_watched_paths", by_session(sessions)),
+        Err(refusal) => only("error", refusal.to_string()),
+    }
 }
 
 pub(super) fn watches_by_path(parts: &Parts, _: &Query) -> Facts {
@@ -383,5 +389,5 @@ pub(super) fn watches_by_path(parts: &Parts, _: &Query) -> Facts {
             (path, sessions.into())
         })
         .collect();
-    object(json!({ "path_to_session_ids": paths }))
+    only("path_to_session_ids", paths)
 }

@@ -352,8 +352,12 @@ pub(super) fn wchs(parts: &Parts) -> String {
 }
 
 pub(super) fn wchc(parts: &Parts) -> String {
+    let sessions = match watches::by_session_if_room(parts) {
+        Ok(sessions) => sessions,
+        Err(refusal) => return format!("{refusal}\n"),
+    };
     let mut lines = Lines::default();
-    for (session, paths) in watches::by_session(parts) {
+    for (session, paths) in sessions {
         lines.line(session);
         for path in paths {
             lines.line(format_args!("\t{path}"));

@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 
 /// Most ephemeral znodes that are copied with the tree locked.
 const AT_ONCE: usize = if cfg!(debug_assertions) { 2 } else { 1024 };
+/// A path counts as one more znode for each this many bytes.
+const LONG_PATH: usize = 256;
 
 /// Sessions that expire together unless they are heard of.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,17 +74,19 @@ pub fn ephemerals(parts: &Parts) -> Vec<(SessionId, Vec<String>)> {
     // Others have their turn with the tree after some znodes.
     loop {
         let tree = parts.tree.read();
+        let mut znodes = tree.all_ephemerals(next);
         let mut count = 0;
-        for (session, znode) in tree.all_ephemerals(next).take(AT_ONCE) {
-            count += 1;
+        while count < AT_ONCE {
+            let Some((session, znode)) = znodes.next() else {
+                return all;
+            };
+            let path = znode.path();
+            count += 1 + path.len() / LONG_PATH;
             next = (session, znode.number() + 1);
             match all.last_mut().filter(|(last, _)| *last == session) {
-                Some((_, paths)) => paths.push(znode.path()),
-                None => all.push((session, vec![znode.path()])),
+                Some((_, paths)) => paths.push(path),
+                None => all.push((session, vec![path])),
             }
-        }
-        if count < AT_ONCE {
-            return all;
         }
     }
 }

@@ -1,11 +1,35 @@
 //! Watches by session and by path; only data watches, as in ZooKeeper.
 
+use crate::metrics::process::memory_limit;
 use crate::parts::Parts;
 use grevy_node::Watches;
 use grevy_proto::SessionId;
 use grevy_tree::WatcherId;
 use grevy_tree::watch::WatchedPaths;
 use std::collections::{BTreeMap, HashSet};
+use std::fmt;
+
+/// A report by session needs about this many bytes for each watch, and this many copies of its path.
+const LISTED: u64 = 128;
+const COPIES: u64 = 3;
+
+/// Watched paths with their watchers.
+type Copied = BTreeMap<String, Vec<WatcherId>>;
+
+/// The bytes of memory that a report would need, and does not get.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct TooLong(u64);
+
+impl fmt::Display for TooLong {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "Listing the watches by session needs about {} MiB, more than a quarter of the server's memory. \
+             List them by path instead, with wchp.",
+            self.0 >> 20
+        )
+    }
+}
 
 /// Counts of data watches. Source: `WatchesSummary`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -35,8 +59,32 @@ pub fn summary(parts: &Parts) -> WatchSummary {
 
 /// The paths that each session watches.
 pub fn by_session(parts: &Parts) -> Vec<(SessionId, Vec<String>)> {
+    group(copy(parts), parts)
+}
+
+/// Like [`by_session`], unless the server might run out of memory. The server stores each path once, and this
+/// report repeats it for each watcher.
+pub(crate) fn by_session_if_room(parts: &Parts) -> Result<Vec<(SessionId, Vec<String>)>, TooLong> {
+    let by_path = copy(parts);
+    check_room(&by_path, memory_limit())?;
+    Ok(group(by_path, parts))
+}
+
+/// Checks the report's needs against the bytes that the server may use; 0 if that is unknown.
+fn check_room(by_path: &Copied, memory: u64) -> Result<(), TooLong> {
+    let of_path = |(path, watchers): (&String, &Vec<_>)| {
+        watchers.len() as u64 * (LISTED + COPIES * path.len() as u64)
+    };
+    let needed = by_path.iter().map(of_path).sum();
+    match memory > 0 && needed > memory / 4 {
+        true => Err(TooLong(needed)),
+        false => Ok(()),
+    }
+}
+
+fn group(by_path: Copied, parts: &Parts) -> Vec<(SessionId, Vec<String>)> {
     let mut by_watcher: BTreeMap<WatcherId, Vec<String>> = BTreeMap::new();
-    for (path, watchers) in copy(parts) {
+    for (path, watchers) in by_path {
         for watcher in watchers {
             by_watcher.entry(watcher).or_default().push(path.clone());
         }
@@ -61,7 +109,7 @@ pub fn by_path(parts: &Parts) -> Vec<(String, Vec<SessionId>)> {
 }
 
 /// All watched paths with their watchers, in ascending order.
-fn copy(parts: &Parts) -> BTreeMap<String, Vec<WatcherId>> {
+fn copy(parts: &Parts) -> Copied {
     let mut all = BTreeMap::new();
     look(parts, |paths| {
         let paths = paths.into_iter();
@@ -94,4 +142,20 @@ fn sessions(parts: &Parts) -> BTreeMap<WatcherId, SessionId> {
             Some((WatcherId(client.id().0), session))
         })
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_that_needs_more_than_a_quarter_of_the_memory_is_refused() {
+        let watchers = (0..1000).map(WatcherId).collect();
+        let by_path = Copied::from([("p".repeat(100_000), watchers)]);
+        let refusal = check_room(&by_path, 1 << 30).expect_err("too long");
+        assert!(refusal.to_string().contains("286 MiB"), "{refusal}");
+        for memory in [2 << 30, 0] {
+            assert_eq!(check_room(&by_path, memory), Ok(()));
+        }
+    }
 }

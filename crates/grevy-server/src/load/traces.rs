@@ -76,7 +76,10 @@ impl Traces {
     pub fn show(&self, path: Option<&str>, session: SessionId, line: impl Fn() -> String) {
         let mut traces = self.traces.lock();
         for trace in traces.iter_mut() {
-            if trace.filter.fits(path, session) && trace.lines.try_send(line()).is_ok() {
+            if trace.filter.fits(path, session)
+                && let Ok(room) = trace.lines.try_reserve()
+            {
+                room.send(line());
                 trace.left -= 1;
             }
         }
