@@ -8,6 +8,7 @@ mod catch_up;
 mod forecast;
 mod leaving;
 mod memory;
+mod merge;
 mod pages;
 mod path;
 mod path_set;
@@ -27,6 +28,7 @@ use grevy_proto::path::split_last;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 use memory::Share;
+use merge::merge;
 use pages::PathId;
 use path::Paths;
 use path_set::PathSet;
@@ -261,9 +263,7 @@ impl WatchTable {
             lists += usize::from(self.fire(id, wanted, &mut hearers));
         }
         if lists > 1 {
-            // This sort merges lists that are in order already.
-            hearers.sort();
-            hearers.dedup();
+            hearers = merge(&hearers);
         }
         if !hearers.is_empty() {
             emit(hearers, event, path);

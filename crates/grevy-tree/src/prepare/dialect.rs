@@ -143,9 +143,10 @@ impl Preparer<'_> {
             txns.push(nothing(request.path.clone()));
             return Ok(());
         }
+        let mut paths = self.subtree(top, request.limit())?;
         // Children come before their parents, because their paths are greater.
-        let paths = self.subtree(top, request.limit())?;
-        let paths: Vec<String> = paths.into_iter().rev().collect();
+        paths.sort_unstable();
+        paths.reverse();
         self.remove_all(&paths);
         txns.extend(paths.into_iter().map(|path| {
             Txn::Delete(DeleteTxn {
@@ -158,18 +159,21 @@ impl Preparer<'_> {
 
     /// Returns the paths of a znode and of everything below it, as they will be once everything
     /// proposed so far is applied.
-    fn subtree(&mut self, top: &str, limit: usize) -> Result<BTreeSet<String>, ErrorCode> {
+    fn subtree(&mut self, top: &str, limit: usize) -> Result<Vec<String>, ErrorCode> {
         let tree = self.tree;
         let mut next = self.pending.below(top);
+        // Only proposed znodes can be met twice.
+        let proposed: BTreeSet<String> = next.iter().cloned().collect();
+        let mut met = BTreeSet::new();
         next.push(top.into());
-        let mut paths = BTreeSet::new();
+        let mut paths = Vec::new();
         // Parents with the children that follow. Each child is looked at by itself: a refusal must not
         // take longer because there are a million.
-        let mut families = Vec::new();
+        let mut families: Vec<(String, _)> = Vec::new();
         loop {
             let path = match families.last_mut() {
                 Some((parent, names)) => match Iterator::next(names) {
-                    Some(name) => alloc::format!("{parent}/{name}"),
+                    Some(name) => [parent, "/", name].concat(),
                     None => {
                         families.pop();
                         continue;
@@ -190,9 +194,10 @@ impl Preparer<'_> {
             let applied = applied.filter(|it| it.persisted().czxid == znode.stat().czxid);
             let family = applied.map(|it| (path.clone(), it.children()));
             let bytes = path.len() + DELETION;
-            if !paths.insert(path) {
+            if proposed.contains(&path) && !met.insert(path.clone()) {
                 continue;
             }
+            paths.push(path);
             self.room = self.room.checked_sub(bytes).ok_or(ErrorCode::NotEmpty)?;
             if paths.len() > limit {
                 return Err(ErrorCode::NotEmpty);
