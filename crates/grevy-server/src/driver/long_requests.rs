@@ -4,7 +4,7 @@
 //!
 //! All writes are applied in one order, so a short one behind long ones has to wait. A very long write
 //! is therefore decided only when the one before it is applied, and also all that came meanwhile. In an
-//! ensemble, the servers also take turns with such writes.
+//! ensemble, the servers also take turns with such writes. A server that runs alone treats all slow writes like that, while others write, too.
 //! A long read keeps writes from being applied. Its thread then rests for a moment, until these writes are through.
 
 use super::Driver;
@@ -25,8 +25,10 @@ const BEAT: Duration = Duration::from_millis(1);
 const PATIENCE: Duration = Duration::from_millis(500);
 /// Least time between two long writes while a follower lags behind. [`PATIENCE`] goes first.
 const SLOWED: Duration = Duration::from_millis(100);
-/// Reads that take less time keep no write waiting for long.
+/// Requests that take less time keep no write waiting for long.
 const NOTICED: Duration = Duration::from_millis(2);
+/// Time for which long writes make room for others, after the last of these.
+const LATELY: Duration = Duration::from_secs(1);
 /// Longest wait of reads for the writes that came during the last one.
 const MOST_REST: Duration = Duration::from_millis(20);
 
@@ -148,6 +150,7 @@ fn rest_after(took: Duration) -> Duration {
 
 fn run(shared: &Shared, driver: &Weak<Driver>) {
     let mut turn = Turn::default();
+    let mut others = Others::default();
     loop {
         let mut queue = shared.queue.lock();
         while queue.reads.is_empty() && queue.writes.is_empty() && !queue.is_over {
@@ -168,18 +171,44 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
         };
         drop(queue);
         if is_write {
+            let began = Instant::now();
+            work();
+            let is_slow = began.elapsed() >= NOTICED;
+            let Some(driver) = driver.upgrade() else {
+                return;
+            };
+            let now = driver.clock.now();
+            let decided = driver.with_node(|node, _| {
+                node.end_turn(now, &driver.tree.glance());
+                node.decided()
+            });
             turn = Turn {
-                after: Some(Instant::now()),
+                after: Some(began),
+                is_strict: others.write_too(decided, began) && is_slow && driver.is_alone(),
                 ..Turn::default()
             };
-            work();
-            if let Some(driver) = driver.upgrade() {
-                let now = driver.clock.now();
-                driver.with_node(|node, _| node.end_turn(now, &driver.tree.glance()));
-            }
         } else {
             read(work, driver);
         }
+    }
+}
+
+/// Notices writes between the long ones. Without any, nobody gains if long writes wait for each other.
+#[derive(Default)]
+struct Others {
+    /// The last write that was decided after the last long one.
+    decided: Option<Zxid>,
+    seen: Option<Instant>,
+}
+
+impl Others {
+    /// Takes the last decided write after each long one. Returns whether there were others lately.
+    fn write_too(&mut self, decided: Zxid, now: Instant) -> bool {
+        let before = self.decided.replace(decided);
+        if before.is_some_and(|before| decided.0 - before.0 > 1) {
+            self.seen = Some(now);
+        }
+        self.seen.is_some_and(|seen| now - seen < LATELY)
     }
 }
 
@@ -188,6 +217,8 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
 struct Turn {
     /// Whether the write has waited for others that are long.
     has_waited: bool,
+    /// Whether the write waits for all earlier ones in any case. Short writes could otherwise wait for two slow ones.
+    is_strict: bool,
     /// The last write that was decided when these were applied.
     behind: Option<Zxid>,
     /// The start of the long write before it.
@@ -215,7 +246,8 @@ impl Turn {
         let has_turn = node.take_turn(driver.clock.now(), &tree);
         // Counting looks at all requests under way.
         let under_way = has_turn.then(|| node.long_writes() + node.long_ends(&tree));
-        let Some(under_way) = under_way.filter(|effort| *effort < VERY_LONG) else {
+        let most = if self.is_strict { 0 } else { VERY_LONG - 1 };
+        let Some(under_way) = under_way.filter(|effort| *effort <= most) else {
             self.has_waited = true;
             return false;
         };
@@ -223,7 +255,7 @@ impl Turn {
         if !driver.waiting.is_empty() {
             return false;
         }
-        if under_way > 0 || !self.has_waited {
+        if under_way > 0 || !(self.has_waited || self.is_strict) {
             return true;
         }
         let behind = *self.behind.get_or_insert_with(|| node.decided());
@@ -234,6 +266,15 @@ impl Turn {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn writes_between_long_ones_are_remembered_for_a_second() {
+        let (mut others, start) = (Others::default(), Instant::now());
+        let steps = [(7, 0), (8, 10), (10, 20), (11, 1000), (12, 1020)];
+        let at = |ms| start + Duration::from_millis(ms);
+        let found = steps.map(|(zxid, ms)| others.write_too(Zxid(zxid), at(ms)));
+        assert_eq!(found, [false, false, true, true, false]);
+    }
 
     #[test]
     fn reads_rest_no_longer_than_they_took_and_not_after_quick_ones() {
