@@ -178,7 +178,7 @@ class Chaos:
         self._goes_on()
 
 
-@pytest.mark.timeout(120 + 3 * SECONDS)
+@pytest.mark.timeout(480 + 3 * SECONDS)
 @pytest.mark.parametrize("kinds", [("own", "own", "own"), ("java", "own", "own")], ids=["alone", "with java"])
 def test_chaos(new_ensemble, network, kinds, request, tmp_path):
     # In CI, the faults are always the same. Elsewhere, they are new in each run.
@@ -194,8 +194,9 @@ def test_chaos(new_ensemble, network, kinds, request, tmp_path):
         chaos = Chaos(ensemble, network, shims, load, chance)
         load.progress(100)
         end = time.monotonic() + SECONDS
-        # A busy machine needs more time for enough faults.
-        while time.monotonic() < end or len(chaos.done) <= SECONDS / 15:
+        least = {"epochs": 2, "resumed": 20, "events": 100}
+        # A busy machine needs more time for enough faults, and for their effects.
+        while time.monotonic() < end or len(chaos.done) <= SECONDS / 15 or not load.has_seen(**least):
             chaos.some()
             chaos.heal()
-    load.judge({"epochs": 2, "resumed": 20, "events": 100})
+    load.judge(least)

@@ -11,7 +11,7 @@ from . import checker, clients
 from .checker import Verdict
 from .committed import check_disks, committed
 from .disk import Archive, Disk, read_disk
-from .history import Finding, History
+from .history import Finding, History, Notified
 
 JAVA_MAY = {"P8", "P15"}
 """Properties that Java servers may break: an old Java leader may answer a sync before it notices that there is a
@@ -72,6 +72,15 @@ class Load:
         assert not self._failure(), self._failure()
         if not self._steady:
             self._slow_down_at(time.monotonic() + BUSY_SECONDS)
+
+    def has_seen(self, epochs: int, resumed: int, events: int) -> bool:
+        """Returns true if the clients have seen so much that `judge` will count at least these numbers."""
+        connections = list(self.history.connections)
+        return (
+            len({one.seen >> 32 for one in connections if one.seen}) >= epochs
+            and sum(1 for one in connections if one.asked and one.session) >= resumed
+            and sum(isinstance(entry, Notified) for one in connections for entry in one.entries) >= events
+        )
 
     def judge(self, least: dict[str, int] | None = None, java_may=frozenset()) -> Verdict:
         """Waits until all servers have the same state. Fails if a guarantee was broken or too little happened."""
