@@ -29,6 +29,9 @@ const SLOWED: Duration = Duration::from_millis(100);
 const NOTICED: Duration = Duration::from_millis(2);
 /// Time for which long writes make room for others, after the last of these.
 const LATELY: Duration = Duration::from_secs(1);
+/// The next long write makes room for at most this many times as long as the last one took. Others gain little
+/// from a longer wait for a slow disk.
+const STRICT: u32 = 8;
 /// Longest wait of reads for the writes that came during the last one.
 const MOST_REST: Duration = Duration::from_millis(20);
 
@@ -173,7 +176,7 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
         if is_write {
             let began = Instant::now();
             work();
-            let is_slow = began.elapsed() >= NOTICED;
+            let took = began.elapsed();
             let Some(driver) = driver.upgrade() else {
                 return;
             };
@@ -182,9 +185,11 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
                 node.end_turn(now, &driver.tree.glance());
                 node.decided()
             });
+            let is_strict =
+                others.write_too(decided, began) && took >= NOTICED && driver.is_alone();
             turn = Turn {
                 after: Some(began),
-                is_strict: others.write_too(decided, began) && is_slow && driver.is_alone(),
+                strict_until: is_strict.then(|| Instant::now() + took * STRICT),
                 ..Turn::default()
             };
         } else {
@@ -217,8 +222,8 @@ impl Others {
 struct Turn {
     /// Whether the write has waited for others that are long.
     has_waited: bool,
-    /// Whether the write waits for all earlier ones in any case. Short writes could otherwise wait for two slow ones.
-    is_strict: bool,
+    /// Until then, the write waits for all earlier ones in any case. Short writes could otherwise wait for two slow ones.
+    strict_until: Option<Instant>,
     /// The last write that was decided when these were applied.
     behind: Option<Zxid>,
     /// The start of the long write before it.
@@ -246,8 +251,7 @@ impl Turn {
         let has_turn = node.take_turn(driver.clock.now(), &tree);
         // Counting looks at all requests under way.
         let under_way = has_turn.then(|| node.long_writes() + node.long_ends(&tree));
-        let most = if self.is_strict { 0 } else { VERY_LONG - 1 };
-        let Some(under_way) = under_way.filter(|effort| *effort <= most) else {
+        let Some(under_way) = under_way.filter(|effort| *effort < VERY_LONG) else {
             self.has_waited = true;
             return false;
         };
@@ -255,7 +259,11 @@ impl Turn {
         if !driver.waiting.is_empty() {
             return false;
         }
-        if under_way > 0 || !(self.has_waited || self.is_strict) {
+        let is_strict = self.strict_until.is_some_and(|end| Instant::now() < end);
+        if under_way > 0 {
+            return !is_strict;
+        }
+        if !self.has_waited && !is_strict {
             return true;
         }
         let behind = *self.behind.get_or_insert_with(|| node.decided());
