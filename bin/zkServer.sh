@@ -158,11 +158,6 @@ start() {
   nohup env "$(server_mark)" "$GREVY" server "$ZOOCFG" "${SERVER_ARGS[@]}" \
     > "$_ZOO_DAEMON_OUT" 2>&1 < /dev/null &
   pid=$!
-  if ! echo -n "$pid" > "$ZOOPIDFILE"; then
-    kill "$pid" 2>/dev/null
-    echo "FAILED TO WRITE PID"
-    exit 1
-  fi
   # A wrong configuration or a port in use ends the server within this second.
   for _ in 1 2 3 4 5 6 7 8 9 10; do
     sleep 0.1
@@ -172,6 +167,12 @@ start() {
       exit 1
     fi
   done
+  # A start that fails must not replace the number of a server that runs.
+  if ! echo -n "$pid" > "$ZOOPIDFILE"; then
+    kill "$pid" 2>/dev/null
+    echo "FAILED TO WRITE PID"
+    exit 1
+  fi
   echo "STARTED"
 }
 

@@ -326,9 +326,29 @@ def test_zk_server(scripts):
     assert "Usage:" in scripts.run("zkServer.sh", "dance").stderr
     # With an invalid configuration, the script must report the reason.
     scripts.conf.joinpath("zoo.cfg").write_text("clientPort=x\n")
-    done = scripts.run("zkServer.sh", "start")
+    done = failed_start(scripts)
     assert (done.returncode, done.stdout) == (1, "Starting zookeeper ... FAILED TO START\n")
     assert "dataDir: is not set" in done.stderr
+
+
+def failed_start(scripts):
+    """Starts a server that cannot run. The script watches it for one second, which a very busy machine may use up."""
+    for _ in range(3):
+        done = scripts.run("zkServer.sh", "start")
+        if done.returncode != 0:
+            return done
+        scripts.run("zkServer.sh", "stop")
+    pytest.fail("the script has not noticed that the server ended")
+
+
+def test_a_failed_start_leaves_no_pid_for_stop(scripts):
+    with subprocess.Popen([grevy_binary(), "server", scripts.conf / "zoo.cfg"]) as server:
+        try:
+            wait_until(lambda: scripts.run("zkServer.sh", "status").returncode == 0, "it serves")
+            failed_start(scripts)
+            assert "STOPPED" not in scripts.says("zkServer.sh", "stop")
+        finally:
+            server.terminate()
 
 
 def test_print_cmd_can_be_run(scripts):

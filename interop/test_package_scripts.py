@@ -1,0 +1,51 @@
+"""Runs the scripts of the Debian package and of the image in a folder, with stand-ins for the programs that they call."""
+
+import re
+import subprocess
+
+from harness.paths import REPOSITORY
+
+
+def packaged(root, files, script, *arguments, **variables) -> str:
+    """Runs a script of `packaging` with its folders below `root`. Stand-ins print their arguments."""
+    folders = r"(?<=[ =(|:-])(?=/(?:conf|data|bitnami|opt|etc|var|usr|run/|docker-))"
+    source = REPOSITORY / "packaging" / script
+    texts = {f"own/{file.name}": file.read_text() for file in source.parent.iterdir() if file.is_file()}
+    for name in ["getent", "id", "install", "chown", "update-alternatives", "deb-systemd-helper", "zkServer.sh"]:
+        texts[f"usr/share/zookeeper/bin/{name}"] = f'#!/bin/sh\necho {name} "$@" "$ZOOCFGDIR/$ZOOCFG" $JVMFLAGS\n'
+    for name, text in (texts | files).items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).write_text(re.sub(folders, str(root), text))
+        (root / name).chmod(0o755)
+    variables["PATH"] = f"{root}/usr/share/zookeeper/bin:/usr/bin:/bin"
+    command = [root / "own" / source.name, *arguments]
+    return subprocess.run(command, env=variables, capture_output=True, text=True, check=True).stdout
+
+
+def test_the_package_leaves_data_whose_configuration_it_does_not_know(tmp_path):
+    files = {"var/lib/zookeeper/version-2/log.1": "", "usr/lib/grevy/zoo.cfg": ""}
+    assert "enable" not in packaged(tmp_path, files, "debian/postinst", "configure")
+    assert not (tmp_path / "var/lib/grevy").exists()
+
+
+def test_bitnamis_logs_may_be_in_datalog(tmp_path):
+    conf = "opt/bitnami/zookeeper/conf"
+    files = {"bitnami/zookeeper/data/version-2/snapshot.0": "", "datalog/version-2/log.1": "", f"{conf}/x": ""}
+    packaged(tmp_path, files, "image/entrypoint", "true", ZOO_SERVER_ID="1")
+    assert f"dataLogDir={tmp_path}/datalog\n" in (tmp_path / conf / "zoo.cfg").read_text()
+
+
+def test_the_image_runs_a_users_run_sh(tmp_path):
+    files = {"conf/zoo.cfg": "", "my/run.sh": "#!/bin/sh\necho mine\n"}
+    assert packaged(tmp_path, files, "image/entrypoint", tmp_path / "my/run.sh") == "mine\n"
+
+
+def test_the_image_keeps_zoocfgdir_and_zoocfg(tmp_path):
+    told = packaged(tmp_path, {"conf/zoo.cfg": ""}, "image/entrypoint", "zkServer.sh", ZOOCFGDIR="/my", ZOOCFG="a.cfg")
+    assert told == "zkServer.sh /my/a.cfg\n"
+
+
+def test_the_unit_takes_the_defaults_of_debian(tmp_path):
+    files = {"etc/default/zookeeper": 'ZOOCFG=/my/a.cfg\nJAVA_OPTS=-Da=1\n[ -n "$DEBUG" ] && set -x\n'}
+    told = packaged(tmp_path, files, "debian/start")
+    assert "start-foreground /my/a.cfg " in told and "-Da=1" in told
