@@ -1,9 +1,8 @@
 //! Identities and access control lists. Source: `org.apache.zookeeper.data.{Id, ACL}`,
 //! `ZooDefs.Perms`.
 
-use crate::jute::{Decode, DecodeError, Encode, Reader};
+use crate::jute::{Decode, DecodeError, Encode, Reader, text};
 use alloc::borrow::Cow;
-use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
@@ -100,15 +99,19 @@ impl fmt::Display for Acl {
     }
 }
 
-/// Avoids an allocation for words that almost every list uses.
-fn intern(word: Cow<'_, str>) -> Cow<'static, str> {
-    const KNOWN: [&str; 8] = [
-        "world", "anyone", "auth", "digest", "ip", "x509", "sasl", "",
-    ];
-    match KNOWN.iter().find(|known| **known == word) {
-        Some(known) => Cow::Borrowed(known),
-        None => Cow::Owned(String::from(word)),
-    }
+/// Decodes a scheme or an id. Avoids an allocation for words that almost every list uses.
+fn decode_word(reader: &mut Reader<'_>) -> Result<Cow<'static, str>, DecodeError> {
+    Ok(Cow::Borrowed(match reader.buffer()?.unwrap_or_default() {
+        b"world" => "world",
+        b"anyone" => "anyone",
+        b"auth" => "auth",
+        b"digest" => "digest",
+        b"ip" => "ip",
+        b"x509" => "x509",
+        b"sasl" => "sasl",
+        b"" => "",
+        other => return Ok(Cow::Owned(text(other).into_owned())),
+    }))
 }
 
 impl Encode for Id {
@@ -122,8 +125,8 @@ impl Encode for Id {
 impl Decode<'_> for Id {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self {
-            scheme: intern(reader.string()?.unwrap_or_default()),
-            id: intern(reader.string()?.unwrap_or_default()),
+            scheme: decode_word(reader)?,
+            id: decode_word(reader)?,
         })
     }
 }

@@ -154,7 +154,7 @@ impl<'a> Reader<'a> {
 
 /// Checks the whole text first, which is faster than looking for malformed parts.
 #[inline]
-fn text(bytes: &[u8]) -> Cow<'_, str> {
+pub(crate) fn text(bytes: &[u8]) -> Cow<'_, str> {
     match core::str::from_utf8(bytes) {
         Ok(text) => Cow::Borrowed(text),
         Err(_) => String::from_utf8_lossy(bytes),

@@ -2,7 +2,7 @@
 
 use crate::index::{Index, shorten};
 use crate::long_lists::LongLists;
-use crate::permission::{self, AccessList};
+use crate::permission::{self, AccessList, LONG};
 use crate::znode::AclId;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -23,6 +23,8 @@ pub(crate) struct AclTable {
     entries: Vec<SharedList>,
     by_list: Index,
     vacant: Vec<u32>,
+    /// The number that was last asked for. Most new znodes get the same list as the one before.
+    recent: u32,
     seed: u64,
     /// The number of lists whose content is known.
     known: usize,
@@ -68,6 +70,7 @@ impl AclTable {
             entries: Vec::new(),
             by_list: Index::default(),
             vacant: Vec::new(),
+            recent: OPEN,
             seed,
             known: 0,
             listing: Listing::default(),
@@ -79,6 +82,16 @@ impl AclTable {
 
     /// Returns the number of a list and counts one more user.
     pub(crate) fn intern(&mut self, list: &[Acl]) -> u32 {
+        let recent = self.entries.get((self.recent as usize).wrapping_sub(1));
+        let recent = recent.and_then(|entry| entry.list.as_deref());
+        match list.len() < LONG && recent.is_some_and(|recent| **recent == *list) {
+            true => self.retain(self.recent),
+            false => self.recent = self.find_or_add(list),
+        }
+        self.recent
+    }
+
+    fn find_or_add(&mut self, list: &[Acl]) -> u32 {
         let (built, hash) = self.lent.as_mut().and_then(|lent| lent.take(list)).unzip();
         let hash = hash.unwrap_or_else(|| hash_of(list, self.seed));
         let entries = &self.entries;

@@ -5,6 +5,7 @@ mod places;
 use crate::blobs::{Blob, Blobs};
 use crate::children::Children;
 use crate::prefetch::prefetch;
+use crate::short::{are_equal, copy};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use grevy_proto::{StatPersisted, Zxid};
@@ -377,7 +378,7 @@ impl Arena {
         let mut at = id;
         while at != ROOT {
             let name = self.name(at);
-            out[end - name.len()..end].copy_from_slice(name);
+            copy(name, &mut out[end - name.len()..]);
             end -= name.len() + 1;
             at = self.node(at).parent;
         }
@@ -406,39 +407,9 @@ impl Arena {
     }
 }
 
-/// Compares two names. Calling `memcmp` for short ones took a twentieth of the time of a pipelined read.
-#[inline]
-fn are_equal(one: &[u8], other: &[u8]) -> bool {
-    fn ends<const N: usize>(bytes: &[u8]) -> (Option<&[u8; N]>, Option<&[u8; N]>) {
-        (bytes.first_chunk(), bytes.last_chunk())
-    }
-    match one.len() {
-        len if len != other.len() => false,
-        2..4 => ends::<2>(one) == ends(other),
-        4..8 => ends::<4>(one) == ends(other),
-        8..16 => ends::<8>(one) == ends(other),
-        16..=32 => ends::<16>(one) == ends(other),
-        _ => one == other,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn names_that_differ_in_any_byte_or_in_length_are_not_equal() {
-        let all = [b'a'; 70];
-        for len in 1..all.len() {
-            assert!(are_equal(&all[..len], &all[1..=len]));
-            assert!(!are_equal(&all[..len], &all[..=len]));
-            for at in 0..len {
-                let mut other = all;
-                other[at] = b'b';
-                assert!(!are_equal(&all[..len], &other[..len]), "{at} of {len}");
-            }
-        }
-    }
 
     #[test]
     fn a_node_is_small() {

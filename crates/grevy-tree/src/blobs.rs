@@ -5,6 +5,7 @@
 //! them share an allocation. Strings longer than the largest slot get their own allocation.
 
 use crate::prefetch::prefetch_room;
+use crate::short::copy;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
@@ -91,7 +92,7 @@ impl Blobs {
                 return self.insert(&head, tail);
             }
         };
-        bytes[keep..new_len].copy_from_slice(tail);
+        copy(tail, &mut bytes[keep..]);
         blob
     }
 
@@ -140,7 +141,6 @@ impl Class {
     fn insert(&mut self, head: &[u8], tail: &[u8], size: usize) -> u32 {
         let number = self.roomy_chunk(size);
         let chunk = &mut self.chunks[number as usize];
-        let len = head.len() + tail.len();
         let slot = match chunk.vacant {
             NO_SLOT => {
                 let end = chunk.bytes.len() + size;
@@ -153,8 +153,8 @@ impl Class {
             slot => {
                 let at = usize::from(slot) * size;
                 chunk.vacant = u16::from_le_bytes([chunk.bytes[at], chunk.bytes[at + 1]]);
-                chunk.bytes[at..at + head.len()].copy_from_slice(head);
-                chunk.bytes[at + head.len()..at + len].copy_from_slice(tail);
+                copy(head, &mut chunk.bytes[at..]);
+                copy(tail, &mut chunk.bytes[at + head.len()..]);
                 slot
             }
         };

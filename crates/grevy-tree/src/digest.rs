@@ -1,5 +1,6 @@
 //! The tree's digest: the sum of a checksum for each znode. Source: `DigestCalculator`, `AdHash`.
 
+use crate::short::copy;
 use alloc::vec::Vec;
 use crc32fast::Hasher;
 use grevy_proto::StatPersisted;
@@ -25,6 +26,7 @@ pub(crate) fn append_metadata(text: &mut Vec<u8>, stat: &[u8; META]) {
     text.extend_from_slice(&meta);
 }
 
+#[inline]
 fn encoded(stat: &StatPersisted) -> [u8; META] {
     let mut meta = [0; META];
     let longs = [
@@ -54,9 +56,9 @@ pub(crate) fn sum(path: &[u8], data: Option<&[u8]>, stat: &StatPersisted) -> u32
     match joined.get_mut(..end) {
         // Hashing one long piece takes half the time of three short ones.
         Some(joined) => {
-            joined[..path.len()].copy_from_slice(path);
-            joined[path.len()..meta_at].copy_from_slice(data);
-            joined[meta_at..].copy_from_slice(&meta);
+            copy(path, joined);
+            copy(data, &mut joined[path.len()..]);
+            joined[meta_at..][..META].copy_from_slice(&meta);
             crc32fast::hash(joined)
         }
         None => {
@@ -75,11 +77,33 @@ pub(crate) fn counts(path: impl AsRef<[u8]>) -> bool {
 }
 
 /// Returns the bits of a znode's checksum that change with its metadata alone, whatever its data.
-/// CRCs of texts with equal lengths and beginnings differ exactly as the CRCs of their ends do.
+/// A changed bit flips the same bits of a CRC in any text, by its distance from the end.
 /// Only valid for znodes that are part of the digest.
 pub(crate) fn metadata_change(before: &StatPersisted, after: &StatPersisted) -> u32 {
-    node_digest("", None, before) ^ node_digest("", None, after)
+    let (before, after) = (encoded(before), encoded(after));
+    let words = before.as_chunks().0.iter().zip(after.as_chunks().0);
+    let mut change = 0;
+    for ((before, after), flips) in words.zip(FLIPS.as_chunks::<32>().0) {
+        let mut bits = u32::from_le_bytes(*before) ^ u32::from_le_bytes(*after);
+        while bits != 0 {
+            change ^= flips[bits.trailing_zeros() as usize];
+            bits &= bits - 1;
+        }
+    }
+    change
 }
+
+/// The bits of the checksum that each bit of the metadata flips. CRC-32 takes the lowest bit of a byte first.
+static FLIPS: [u32; META * 8] = {
+    const POLYNOMIAL: u32 = 0xedb8_8320;
+    let mut flips = [POLYNOMIAL; META * 8];
+    let mut bit = flips.len() - 1;
+    while bit > 0 {
+        flips[bit - 1] = flips[bit] >> 1 ^ (flips[bit] & 1) * POLYNOMIAL;
+        bit -= 1;
+    }
+    flips
+};
 
 /// Length of the encoded metadata in bytes.
 pub(crate) const META: usize = 60;
@@ -119,6 +143,23 @@ mod tests {
             let digest = |stat| node_digest("/a/b", Some(&data), stat);
             let expected = digest(&before) ^ digest(&after);
             assert_eq!(metadata_change(&before, &after), expected, "{len}");
+        }
+    }
+
+    #[test]
+    fn each_bit_of_the_metadata_flips_its_bits_of_the_checksum() {
+        use grevy_proto::Decode as _;
+        let zero = StatPersisted::default();
+        let digest = |stat: &StatPersisted| node_digest("/a", Some(b"data"), stat);
+        let single = (0..META * 8).map(|bit| {
+            let mut bytes = [0; META];
+            bytes[bit / 8] = 1 << (bit % 8);
+            bytes
+        });
+        for bytes in single.chain([[0xff; META]]) {
+            let stat = StatPersisted::from_bytes(&bytes).unwrap();
+            let expected = digest(&zero) ^ digest(&stat);
+            assert_eq!(metadata_change(&zero, &stat), expected, "{stat:?}");
         }
     }
 

@@ -26,6 +26,7 @@ pub mod quota;
 pub mod replay;
 pub mod restore;
 pub mod sessions;
+mod short;
 pub mod snapshot;
 pub mod tree;
 pub mod watch;

@@ -71,18 +71,7 @@ impl Preparer<'_> {
         count: i32,
     ) -> Txn<'r> {
         let context = self.context;
-        let parent_path = above(&path);
-        let (parent_at, at) = (self.at(parent_path), self.at(&path));
-        if let Some(parent) = self.look(parent_at) {
-            let digest = parent.digest();
-            let mut parent = parent.edit(parent_path);
-            parent.child_count += 1;
-            parent.update_stat(self.counts(parent_path), |stat| {
-                stat.cversion = count;
-                stat.pzxid = context.zxid;
-            });
-            self.write(parent_at, digest, Some(parent));
-        }
+        self.count_children(above(&path), 1, Some(count));
         let data_len = data.map_or(0, <[u8]>::len);
         let stat = StatPersisted {
             czxid: context.zxid,
@@ -101,7 +90,7 @@ impl Preparer<'_> {
             data_len,
             data: has_limits(&path).then(|| read_part(data).into()),
         };
-        self.write(at, 0, Some(znode));
+        self.write(self.at(&path), 0, Some(znode));
         self.add_usage(&path, data_len as i64, 1);
         Txn::Create(CreateTxn {
             path,

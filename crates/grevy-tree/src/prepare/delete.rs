@@ -67,7 +67,7 @@ impl Preparer<'_> {
 
     /// Records that the znode is deleted, and updates its parent.
     pub(super) fn remove(&mut self, path: &str) {
-        self.remove_children(above(path), 1);
+        self.count_children(above(path), -1, None);
         self.remove_alone(path);
     }
 
@@ -77,24 +77,12 @@ impl Preparer<'_> {
             let bytes = some.iter().map(|path| path.as_ref().as_bytes());
             self.pending.warm(self.tree, bytes);
             for siblings in some.chunk_by(|a, b| above(a.as_ref()) == above(b.as_ref())) {
-                self.remove_children(above(siblings[0].as_ref()), siblings.len());
+                let parent = above(siblings[0].as_ref());
+                self.count_children(parent, -siblings.len().cast_signed(), None);
                 for path in siblings {
                     self.remove_alone(path.as_ref());
                 }
             }
-        }
-    }
-
-    /// Records that a znode loses `count` children.
-    fn remove_children(&mut self, path: &str, count: usize) {
-        let zxid = self.context.zxid;
-        let at = self.at(path);
-        if let Some(znode) = self.look(at) {
-            let digest = znode.digest();
-            let mut znode = znode.edit(path);
-            znode.child_count = znode.child_count.saturating_sub(count);
-            znode.update_stat(self.counts(path), |stat| stat.pzxid = zxid);
-            self.write(at, digest, Some(znode));
         }
     }
 

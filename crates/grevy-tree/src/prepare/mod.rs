@@ -307,6 +307,18 @@ impl Preparer<'_> {
         self.pending.write(self.tree, at, zxid, old_digest, znode);
     }
 
+    /// Records that a znode gets `more` children, or loses some. `created`: the number of children that it has had by then.
+    fn count_children(&mut self, path: &str, more: isize, created: Option<i32>) {
+        let (at, zxid, counts) = (self.at(path), self.context.zxid, self.counts(path));
+        self.pending.update_family(self.tree, at, zxid, |znode| {
+            znode.child_count = znode.child_count.saturating_add_signed(more);
+            znode.update_stat(counts, |stat| {
+                stat.cversion = created.unwrap_or(stat.cversion);
+                stat.pzxid = zxid;
+            });
+        });
+    }
+
     /// Whether the tree's digest includes the znode.
     fn counts(&self, path: &str) -> bool {
         self.tree.config().digest && digest::counts(path)
@@ -324,8 +336,10 @@ impl Preparer<'_> {
 
 /// Returns the parent's path. The path may not have been validated yet.
 fn parent_of(path: &str) -> Result<&str, ErrorCode> {
+    // Paths are short. Setting up `contains` takes longer than this loop.
+    let has_null = path.bytes().fold(false, |found, byte| found | (byte == 0));
     match split_last(path) {
-        Some((parent, _)) if !path.contains('\0') => Ok(parent),
+        Some((parent, _)) if !has_null => Ok(parent),
         _ => Err(ErrorCode::BadArguments),
     }
 }

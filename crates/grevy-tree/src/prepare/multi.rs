@@ -9,25 +9,41 @@ use grevy_proto::{ErrorCode, OpCode, Reader};
 
 /// Number of operations that are decoded, and whose znodes are loaded, before they are prepared.
 const AT_ONCE: usize = 64;
+/// Bytes of the shortest operation with its header.
+const SHORTEST: usize = 17;
 
 impl Preparer<'_> {
     /// Prepares all operations. If one fails, the multi changes nothing, and the transaction names
     /// the error and the operation.
     pub(super) fn multi<'r>(&mut self, record: &'r [u8]) -> Result<Txn<'r>, ErrorCode> {
-        let mut count = 0;
-        for op in MultiOps::new(&mut Reader::new(record)) {
-            check_shape(&op.map_err(|_| ErrorCode::MarshallingError)?)?;
-            count += 1;
-        }
-        let mut txns = Vec::with_capacity(count);
-        let mut failed = false;
         self.pending.begin_undo();
+        let txns = self.parts(record);
+        if txns.is_err() {
+            self.pending.roll_back(self.tree);
+        }
+        self.pending.keep();
+        txns.map(Txn::Multi)
+    }
+
+    /// Decodes and prepares the operations. A malformed one invalidates the whole request, also behind one that failed.
+    fn parts<'r>(&mut self, record: &'r [u8]) -> Result<Vec<Txn<'r>>, ErrorCode> {
+        let most = record.len() / SHORTEST;
+        let (mut txns, mut next) = (Vec::new(), Vec::with_capacity(most.min(AT_ONCE)));
+        let mut failed = false;
         let mut reader = Reader::new(record);
-        let mut ops = MultiOps::new(&mut reader).flatten();
-        let mut next = Vec::with_capacity(count.min(AT_ONCE));
-        while txns.len() < count {
-            next.extend(ops.by_ref().take(AT_ONCE));
-            let paths = next.iter().map(|op: &MultiOp<'_>| op.path().as_bytes());
+        loop {
+            for op in MultiOps::new(&mut reader).take(AT_ONCE) {
+                let op = op.map_err(|_| ErrorCode::MarshallingError)?;
+                check_shape(&op)?;
+                next.push(op);
+            }
+            let is_last = next.len() < AT_ONCE;
+            if txns.is_empty() {
+                // The other operations are mostly as long as the first ones.
+                let each = (record.len() - reader.rest().len()) / next.len().max(1);
+                txns.reserve_exact(record.len().div_ceil(each.max(SHORTEST)));
+            }
+            let paths = next.iter().map(|op| op.path().as_bytes());
             self.pending.warm(self.tree, paths);
             for op in next.drain(..) {
                 if failed {
@@ -41,9 +57,10 @@ impl Preparer<'_> {
                 });
                 txns.push(txn);
             }
+            if is_last {
+                return Ok(txns);
+            }
         }
-        self.pending.keep();
-        Ok(Txn::Multi(txns))
     }
 
     pub(super) fn part<'r>(&mut self, op: MultiOp<'r>) -> Result<Txn<'r>, ErrorCode> {

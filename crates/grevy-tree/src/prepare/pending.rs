@@ -113,10 +113,11 @@ struct Undo {
     overwritten: Vec<Overwritten>,
 }
 
+/// An unsettled record that a multi has overwritten. Settled ones need no copy, because they equal the tree.
 struct Overwritten {
     place: u32,
-    /// The earlier record and the last transaction that wrote it. `None`: there was no record.
-    before: Option<(Zxid, Option<PendingZnode>)>,
+    /// The last transaction that wrote the record, and its znode.
+    before: (Zxid, Option<PendingZnode>),
 }
 
 /// A znode, with or without a proposed change.
@@ -281,7 +282,8 @@ impl Pending {
         if record.is_quota && found.is_none() {
             self.quotas.created(at.path);
         }
-        let old_session = found.and_then(|_| self.noted_owner(tree, &before));
+        let was_unsettled = found.is_some() && before.0 > self.applied;
+        let old_session = owner(tree.config(), before.1.as_ref().filter(|_| was_unsettled));
         let is_first = before.0 != zxid;
         if is_first || must_settle {
             self.order.push_back(Written {
@@ -290,11 +292,38 @@ impl Pending {
                 must_settle,
             });
         }
-        if is_first && let Some(undo) = &mut self.undo {
-            let before = found.map(|_| before);
+        if is_first
+            && was_unsettled
+            && let Some(undo) = &mut self.undo
+        {
             undo.overwritten.push(Overwritten { place, before });
         }
         self.set_owner(place, old_session, session);
+    }
+
+    /// Records new metadata and a new number of children for a znode, if that exists. Its owner must stay the same.
+    pub(super) fn update_family(
+        &mut self,
+        tree: &Tree,
+        at: Hashed<'_>,
+        zxid: Zxid,
+        update: impl FnOnce(&mut PendingZnode),
+    ) {
+        // Many parts of a multi have the same parent, whose record then needs no further notes.
+        if let Some(place) = self.records.find(at.hash, at.path)
+            && let record = &mut self.records[place]
+            && record.zxid == zxid
+            && let Some(znode) = &mut record.znode
+        {
+            let before = znode.digest;
+            update(znode);
+            let change = i64::from(znode.digest) - i64::from(before);
+            self.digest = self.digest.wrapping_add(change);
+        } else if let Some(znode) = self.look(tree, at) {
+            let (digest, mut znode) = (znode.digest(), znode.edit(at.path));
+            update(&mut znode);
+            self.write(tree, at, zxid, digest, Some(znode));
+        }
     }
 
     fn add(&mut self, at: Hashed<'_>) -> u32 {
@@ -371,17 +400,19 @@ impl Pending {
             return;
         };
         for Overwritten { place, before } in undo.overwritten.into_iter().rev() {
-            let Some(before) = before else {
-                self.remove(place);
-                continue;
-            };
-            let session = self.noted_owner(tree, &before);
+            let session = owner(tree.config(), before.1.as_ref());
             let record = &mut self.records[place];
             let undone = owner(tree.config(), record.znode.as_ref());
             (record.zxid, record.znode) = before;
             self.set_owner(place, undone, session);
         }
-        self.order.truncate(undo.order);
+        while self.order.len() > undo.order
+            && let Some(Written { zxid, place, .. }) = self.order.pop_back()
+        {
+            if self.records[place].zxid == zxid {
+                self.remove(place);
+            }
+        }
         self.usage.truncate(undo.usage);
         self.digest = undo.digest;
     }
@@ -412,18 +443,6 @@ impl Pending {
             self.ephemerals.remove(&(session, place));
         }
         self.records.remove(place);
-    }
-
-    /// The session under which a record is in `ephemerals`.
-    fn noted_owner(
-        &self,
-        tree: &Tree,
-        (zxid, znode): &(Zxid, Option<PendingZnode>),
-    ) -> Option<SessionId> {
-        match *zxid > self.applied {
-            true => owner(tree.config(), znode.as_ref()),
-            false => None,
-        }
     }
 
     fn set_owner(&mut self, place: u32, old: Option<SessionId>, new: Option<SessionId>) {

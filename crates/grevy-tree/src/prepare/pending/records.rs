@@ -2,6 +2,7 @@
 
 use super::PendingZnode;
 use crate::prefetch::prefetch;
+use crate::short::are_equal;
 use crate::warm::AT_ONCE;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -74,7 +75,7 @@ impl Records {
         self.examine(1);
         let is_it = |place: &u32| {
             let record = &self[*place];
-            record.hash == hash && &*record.path == path
+            record.hash == hash && are_equal(record.path.as_bytes(), path.as_bytes())
         };
         self.index.find(spread(hash), is_it).copied()
     }

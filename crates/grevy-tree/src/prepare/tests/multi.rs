@@ -159,3 +159,31 @@ fn reads_in_a_write_multi_are_refused() {
         "error MarshallingError"
     );
 }
+
+#[test]
+fn a_multi_of_any_length_is_prepared_whole_or_leaves_no_trace() {
+    for count in [0, 1, 62, 63, 64, 65, 127, 128, 129] {
+        let creates: String = (0..count).map(|n| format!("create /p/{n} + ")).collect();
+        let mut leader = Leader::new();
+        leader.propose("create /p");
+        // The first round overwrites a proposed change of the parent, and the second one an applied change.
+        for _ in 0..2 {
+            let before = leader.pending.digest(&leader.tree);
+            let mut cut = parse(&format!("multi {creates}")).record;
+            cut.pop();
+            let invalid = ["", "delete /no + "]
+                .map(|failing| parse(&format!("multi {creates}{failing}create /q flags=9")).record);
+            for record in invalid.iter().chain([&cut]) {
+                leader.propose_bytes(OpCode::Multi, record, 1, &[]);
+                let (_, prepared) = leader.proposed.back().unwrap();
+                assert_eq!(describe(&prepared.txn), "error MarshallingError");
+                assert_eq!(leader.pending.digest(&leader.tree), before);
+                leader.pending.check(&leader.tree);
+            }
+            leader.apply_all();
+        }
+        leader.propose(&format!("multi {creates}"));
+        leader.apply_all();
+        assert_eq!(leader.tree.get("/p").unwrap().child_count(), count);
+    }
+}
