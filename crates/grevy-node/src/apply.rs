@@ -15,7 +15,9 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 use grevy_proto::txn::{Txn, TxnEntry, TxnHeader, path_of};
 use grevy_proto::{Decode, DecodeError, Encode, ErrorCode, OpCode, SessionId, Xid};
-use grevy_tree::{Applied, Change, ChangeKind, LongLists, Pending, Progress, Tree, prefetch};
+use grevy_tree::{
+    Applied, Change, ChangeKind, LongLists, Pending, Progress, Tree, WatchTable, prefetch,
+};
 
 /// Number of transactions whose znodes are prefetched at once.
 const AHEAD: usize = 32;
@@ -458,7 +460,7 @@ impl Node {
         let (mut changes, mut finding) = (0, 0);
         // Work since others could read, in changes.
         let work = Cell::new(0);
-        let mut note = |change: Change<'_>| {
+        let mut note = |change: Change<'_>, table: &mut WatchTable| {
             changes += 1;
             if audits && change.kind == ChangeKind::Deleted {
                 self.outputs.push_back(Output::Audited(Audited {
@@ -469,14 +471,18 @@ impl Node {
                 }));
             }
             let of_path = change.path.len() / PATH;
-            let watchers = events.note(header.zxid, change, &self.config, watches, &mut self.noted);
+            let watchers = events.note(header.zxid, change, &self.config, table, &mut self.noted);
             finding += of_path + watchers / WATCHERS;
             work.set(work.get() + of_path + watchers / WATCHERS);
         };
         let applied = loop {
             let tree = access.tree();
             let before = Sizes::of(tree);
-            if let Some(applied) = tree.apply_slice(header, txn, &mut progress, STEP, &mut note) {
+            let applied = watches.with(|table| {
+                let note = &mut |change: Change<'_>| note(change, table);
+                tree.apply_slice(header, txn, &mut progress, STEP, note)
+            });
+            if let Some(applied) = applied {
                 break applied;
             }
             work.set(work.get() + STEP + before.work_until(tree));

@@ -19,15 +19,14 @@ pub(crate) use shared::{Pool, SharedFrames};
 use crate::config::NodeConfig;
 use crate::connection::{Connection, Frames};
 use crate::noted::Noted;
-use crate::watches::Watches;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use grevy_proto::Zxid;
 use grevy_proto::acl::perms;
 use grevy_proto::event::{EventType, encode_notification};
-use grevy_tree::Change;
 use grevy_tree::permission::{AccessList, Checker};
 use grevy_tree::watch::WatcherId;
+use grevy_tree::{Change, WatchTable};
 
 /// Bytes from which on a run takes no further events. A connection also sends so many copied bytes before it gets
 /// more. Otherwise, events would take up memory faster than other threads can send them.
@@ -81,33 +80,45 @@ impl Events {
         zxid: Zxid,
         change: Change<'_>,
         config: &NodeConfig,
-        watches: &impl Watches,
+        table: &mut WatchTable,
         noted: &mut Noted,
     ) -> usize {
-        watches.with(|table| {
-            let (before, examined) = (table.count(), table.examined());
-            table.trigger_together(change.kind, change.path, &mut |watchers, kind, path| {
-                noted.watched(kind, watchers.len());
-                let acl = match kind {
-                    EventType::NodeChildrenChanged => change.parent_acl,
-                    _ => change.acl,
-                };
-                let is_open = config.permits(acl, perms::READ, &[]);
-                let mut frames = Vec::new();
-                encode_notification(zxid, kind, path, &mut frames);
-                self.push(Run {
-                    watchers,
-                    acl: (!is_open).then(|| acl.clone()),
-                    frames,
-                    count: 1,
-                    zxid,
-                });
+        let (before, examined) = (table.count(), table.examined());
+        table.trigger_together(change.kind, change.path, &mut |watchers, kind, path| {
+            noted.watched(kind, watchers.len());
+            let acl = match kind {
+                EventType::NodeChildrenChanged => change.parent_acl,
+                _ => change.acl,
+            };
+            let is_open = config.permits(acl, perms::READ, &[]);
+            let run = self.run_for(watchers, (!is_open).then_some(acl));
+            encode_notification(zxid, kind, path, &mut run.frames);
+            run.count += 1;
+            run.zxid = zxid;
+        });
+        let spent = before - table.count();
+        self.spent += spent;
+        let examined = table.examined().wrapping_sub(examined);
+        examined + spent * SPENT + table.most_compared(change.path) / COMPARED
+    }
+
+    /// Returns the last run if it takes an event for these watchers, and otherwise a new one.
+    fn run_for(&mut self, watchers: Vec<WatcherId>, acl: Option<&Arc<AccessList>>) -> &mut Run {
+        if !self
+            .runs
+            .last()
+            .is_some_and(|run| run.takes(&watchers, acl))
+        {
+            self.runs.push(Run {
+                watchers,
+                acl: acl.cloned(),
+                frames: Vec::new(),
+                count: 0,
+                zxid: Zxid::ZERO,
             });
-            let spent = before - table.count();
-            self.spent += spent;
-            let examined = table.examined().wrapping_sub(examined);
-            examined + spent * SPENT + table.most_compared(change.path) / COMPARED
-        })
+        }
+        let last = self.runs.len() - 1;
+        &mut self.runs[last]
     }
 
     /// The number of events, counted for each watcher.
@@ -158,9 +169,14 @@ impl Events {
 
 impl Run {
     fn goes_on_with(&self, next: &Self) -> bool {
+        self.takes(&next.watchers, next.acl.as_ref())
+    }
+
+    /// Whether the run may get further events with these watchers and this access control list.
+    fn takes(&self, watchers: &[WatcherId], acl: Option<&Arc<AccessList>>) -> bool {
         self.frames.len() < BURST
-            && self.acl.as_ref().map(Arc::as_ptr) == next.acl.as_ref().map(Arc::as_ptr)
-            && self.watchers == next.watchers
+            && self.acl.as_ref().map(Arc::as_ptr) == acl.map(Arc::as_ptr)
+            && self.watchers == watchers
     }
 
     fn is_worth_sharing(&self) -> bool {
