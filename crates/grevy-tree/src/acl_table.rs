@@ -23,7 +23,7 @@ pub(crate) struct AclTable {
     entries: Vec<SharedList>,
     by_list: Index,
     vacant: Vec<u32>,
-    /// The number that was last asked for. Most new znodes get the same list as the one before.
+    /// The number that `intern` returned last. Most new znodes get the same list as the one before.
     recent: u32,
     seed: u64,
     /// The number of lists whose content is known.

@@ -99,7 +99,7 @@ static FLIPS: [u32; META * 8] = {
     let mut flips = [POLYNOMIAL; META * 8];
     let mut bit = flips.len() - 1;
     while bit > 0 {
-        flips[bit - 1] = flips[bit] >> 1 ^ (flips[bit] & 1) * POLYNOMIAL;
+        flips[bit - 1] = (flips[bit] >> 1) ^ ((flips[bit] & 1) * POLYNOMIAL);
         bit -= 1;
     }
     flips

@@ -1,6 +1,6 @@
 //! Compares and copies short byte strings, such as names and paths, without calling the C library.
 //!
-//! The library of the packages, musl, goes through short strings byte by byte. That took a sixth of the time of a large multi.
+//! The packages use musl, which goes through short strings byte by byte. Its calls took a sixth of the time of a large multi.
 
 /// Compares two strings. Calling `memcmp` for short ones took a twentieth of the time of a pipelined read.
 #[inline]

@@ -307,7 +307,7 @@ impl Preparer<'_> {
         self.pending.write(self.tree, at, zxid, old_digest, znode);
     }
 
-    /// Records that a znode gets `more` children, or loses some. `created`: the number of children that it has had by then.
+    /// Records that a znode gets `more` children, or loses some. `created`: its new `cversion`, if that changes.
     fn count_children(&mut self, path: &str, more: isize, created: Option<i32>) {
         let (at, zxid, counts) = (self.at(path), self.context.zxid, self.counts(path));
         self.pending.update_family(self.tree, at, zxid, |znode| {

@@ -41,7 +41,7 @@ pub struct Pending {
     pub(super) quotas: Quotas,
     /// The changes of quotas' usage that the tree has yet to count.
     pub(super) usage: ProposedUsage,
-    /// The records that the current multi has overwritten.
+    /// The state before the current multi.
     undo: Option<Undo>,
     /// Paths that were written since a comparison with a backup began.
     pub(super) touched: Option<Touched>,
@@ -309,7 +309,7 @@ impl Pending {
         zxid: Zxid,
         update: impl FnOnce(&mut PendingZnode),
     ) {
-        // Many parts of a multi have the same parent, whose record then needs no further notes.
+        // Many parts of a multi have the same parent, and only its first change must go through `write`.
         if let Some(place) = self.records.find(at.hash, at.path)
             && let record = &mut self.records[place]
             && record.zxid == zxid
@@ -373,7 +373,7 @@ impl Pending {
         })
     }
 
-    /// Starts to remember overwritten records for [`Pending::roll_back`].
+    /// Starts to remember the changes for [`Pending::roll_back`].
     pub(super) fn begin_undo(&mut self) {
         self.undo = Some(Undo {
             order: self.order.len(),
@@ -406,6 +406,7 @@ impl Pending {
             (record.zxid, record.znode) = before;
             self.set_owner(place, undone, session);
         }
+        // Remove the records that were new or settled. Restored and already removed ones have another zxid.
         while self.order.len() > undo.order
             && let Some(Written { zxid, place, .. }) = self.order.pop_back()
         {
