@@ -10,6 +10,7 @@ use crate::index::{Index, PathHasher};
 use crate::quota::{QUOTA, Quotas};
 use crate::sessions::Sessions;
 use crate::snapshot::Progress;
+use crate::watch::long;
 use crate::znode::Znode;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -71,6 +72,8 @@ struct Ephemerals {
     ids: BTreeSet<u32>,
     /// The [`size`] of their paths.
     paths_len: usize,
+    /// The same, only of the paths that are [`long`].
+    long_paths_len: usize,
 }
 
 impl Tree {
@@ -181,6 +184,12 @@ impl Tree {
     /// The total length of the paths of a session's ephemeral znodes, in UTF-16 units.
     pub fn ephemeral_paths_len(&self, session: SessionId) -> usize {
         self.ephemerals.get(&session).map_or(0, |own| own.paths_len)
+    }
+
+    /// Like [`Tree::ephemeral_paths_len`], but only of the paths that are [`long`].
+    pub(crate) fn long_ephemeral_paths_len(&self, session: SessionId) -> usize {
+        let own = self.ephemerals.get(&session);
+        own.map_or(0, |own| own.long_paths_len)
     }
 
     /// The most bytes of data that a znode has had since the tree was made; no znode has more.
@@ -417,7 +426,9 @@ impl Tree {
             EphemeralType::Persistent => false,
             EphemeralType::Ephemeral(session) => {
                 let own = self.ephemerals.entry(session).or_default();
-                own.paths_len += size as usize - self.arena.node(id).data_len();
+                let path_len = size as usize - self.arena.node(id).data_len();
+                own.paths_len += path_len;
+                own.long_paths_len += long(path_len);
                 own.ids.insert(id)
             }
             EphemeralType::Container => self.containers.insert(id),
@@ -454,7 +465,9 @@ impl Tree {
             EphemeralType::Ephemeral(session) => {
                 if let Some(own) = self.ephemerals.get_mut(&session) {
                     own.ids.remove(&id);
-                    own.paths_len = own.paths_len.saturating_sub(size(path, None) as usize);
+                    let path_len = size(path, None) as usize;
+                    own.paths_len = own.paths_len.saturating_sub(path_len);
+                    own.long_paths_len = own.long_paths_len.saturating_sub(long(path_len));
                     if own.ids.is_empty() {
                         self.ephemerals.remove(&session);
                     }

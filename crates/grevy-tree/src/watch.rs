@@ -370,7 +370,7 @@ fn forget(watchers: &mut Watchers, watcher: WatcherId, id: PathId, len: usize) {
 }
 
 /// Returns the length of a path if it is long, otherwise 0.
-fn long(len: usize) -> usize {
+pub(crate) fn long(len: usize) -> usize {
     if len > LONG_PATH { len } else { 0 }
 }
 

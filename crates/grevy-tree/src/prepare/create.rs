@@ -4,6 +4,8 @@ use super::pending::{PendingAcl, PendingZnode, has_limits};
 use super::{Preparer, parent_of, validate};
 use crate::ephemeral_type::{CONTAINER_OWNER, EphemeralType, MAX_TTL, ttl_owner};
 use crate::quota::read_part;
+use crate::tree::size;
+use crate::watch::LONG_PATH;
 use alloc::borrow::Cow;
 use alloc::format;
 use alloc::vec::Vec;
@@ -15,6 +17,9 @@ use grevy_proto::{Acl, ErrorCode, OpCode, StatPersisted};
 
 /// The number of characters that a sequential znode's name adds to the requested one.
 const SEQUENCE_DIGITS: usize = 11;
+/// Total [`size`] of a session's applied [long](LONG_PATH) ephemeral paths from which on further long ones are refused. The tree stores
+/// each name once, but the end of the session needs all whole paths. They must exhaust neither the leader's memory nor `syncLimit`.
+const LONG_EPHEMERAL_PATHS: usize = 64 << 20;
 
 impl Preparer<'_> {
     /// Prepares a create. `ttl`: in ms; only createTTL has one.
@@ -53,6 +58,12 @@ impl Preparer<'_> {
         }
         if let EphemeralType::Ephemeral(_) = parent.kind(self.tree.config()) {
             return Err(ErrorCode::NoChildrenForEphemerals);
+        }
+        if mode.is_ephemeral()
+            && size(&path, None) > LONG_PATH as i64
+            && self.tree.long_ephemeral_paths_len(self.context.session) >= LONG_EPHEMERAL_PATHS
+        {
+            return Err(ErrorCode::BadArguments);
         }
         let data_len = request.data.map_or(0, <[u8]>::len);
         self.check_quota(&path, data_len as i64, 1)?;

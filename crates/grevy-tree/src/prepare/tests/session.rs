@@ -322,3 +322,32 @@ fn znodes_that_become_ephemeral_late_keep_their_owner() {
     assert_eq!(leader.propose("closeSession "), "close [/e]");
     leader.apply_all();
 }
+
+#[test]
+fn a_session_with_64_mib_of_long_ephemeral_paths_gets_no_further_long_one() {
+    // The tree stores the parent's name once, but the end of the session needs each whole path.
+    let parent = format!("/{}", "p".repeat((512 << 10) - 5));
+    let mut leader = Leader::new();
+    let mut is_accepted = |request: &str| {
+        let txn = leader.propose(&request.replace("PARENT", &parent));
+        leader.apply_all();
+        let is_accepted = !txn.contains("error");
+        assert!(is_accepted || txn.contains("error BadArguments"), "{txn}");
+        is_accepted
+    };
+    assert!(is_accepted("create PARENT"));
+    for number in 0..128 {
+        assert!(is_accepted(&format!("create PARENT/{number:03} flags=1")));
+    }
+    for (request, expected) in [
+        ("create PARENT/new flags=1", false),
+        ("multi create PARENT/new flags=3", false),
+        ("create /short flags=1", true),
+        ("create PARENT/persistent", true),
+        ("create PARENT/other flags=1 s=2", true),
+        ("delete PARENT/000", true),
+        ("create PARENT/new flags=1", true),
+    ] {
+        assert_eq!(is_accepted(request), expected, "{request}");
+    }
+}
