@@ -72,7 +72,7 @@ struct Ephemerals {
     ids: BTreeSet<u32>,
     /// The [`size`] of their paths.
     paths_len: usize,
-    /// The same, only of the paths that are [`long`].
+    /// The [`size`] of the paths that are [`long`].
     long_paths_len: usize,
 }
 
