@@ -145,6 +145,28 @@ def test_uncommitted_writes_of_old_leader_are_removed(new_ensemble, network, dep
         ensemble.start(3)
 
 
+def test_java_server_that_rejoins_an_idle_leader_does_not_replay_its_uncommitted_writes(new_ensemble, network):
+    ensemble = new_ensemble("own", "own", "java", network=network).start_led_by(3)
+    client = open_session(ensemble[3].port)
+    create_many(client, "/before", 10)
+    network.cut_one_way((3, 1), (3, 2))
+    client.send(Op.CREATE, records.create("/lost"))
+    lost = ensemble[3].data
+    wait_until(lambda: "/lost" in str(read_disk(lost, "").txns[-1].body), "the leader has logged what nobody else has")
+    ensemble.kill(3)
+    leader = ensemble.await_leader(among=[1, 2])
+    network.heal()
+    # No client writes meanwhile, so the leader's snapshot is older than the end of this server's log.
+    ensemble.start(3)
+    create_many(open_session(ensemble.port(leader)), "/later", 3)
+    ensemble.await_same()
+    ensemble.kill(3)
+    ensemble.start(3)
+    (names,) = open_session(ensemble.port(3)).ok(Op.GET_CHILDREN, records.path_and_watch("/"))
+    assert "lost" not in names
+    assert not ensemble.tree_differences()
+
+
 @pytest.mark.parametrize("kinds", [("java", "own", "own"), ("own", "java", "java")], ids=["own", "java"])
 def test_weights(new_ensemble, kinds):
     """Server 3 has a higher weight than the two others together. So it is a quorum alone, and the others are not."""

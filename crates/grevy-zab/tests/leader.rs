@@ -115,6 +115,27 @@ fn a_snapshot_is_followed_by_what_it_lacks() {
     ]);
 }
 
+/// A Java learner would replay the end of its log behind an older snapshot.
+#[test]
+fn a_snapshot_that_is_older_than_a_java_learners_log_is_named_after_the_epoch() {
+    for (last, named) in [("0.0", "1.9"), ("1.12", "2.0"), ("2.0", "2.0")] {
+        let mut server = established(&["1.8", "1.9"]);
+        server.check(&[
+            ("3 FOLLOWERINFO 1", &["3 LEADERINFO 2"]),
+            (&format!("3 ACKEPOCH 1 {last}"), &["take a snapshot"]),
+            ("snapshot started 1.9", &[]),
+            (
+                "snapshot ready",
+                &[
+                    &format!("3 SNAP {named}"),
+                    "3 snapshot 1.9",
+                    "3 NEWLEADER 2",
+                ],
+            ),
+        ]);
+    }
+}
+
 /// Java followers acknowledge transactions before NEWLEADER (ZOOKEEPER-4685), and also some that
 /// are committed already or not proposed yet.
 #[test]

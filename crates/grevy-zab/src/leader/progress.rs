@@ -55,6 +55,8 @@ pub(crate) struct Progress {
     pub stage: Stage,
     /// Committed transactions that are still to be sent, while it catches up.
     pub backlog: VecDeque<LogEntry>,
+    /// End of its own log, when the leader began to bring it up to date.
+    pub came_with: Zxid,
     /// End of the history that comes before NEWLEADER.
     pub synced_to: Zxid,
     /// The last transaction that it says is durable.
@@ -86,6 +88,7 @@ impl Progress {
             restores: false,
             stage: Stage::Connected,
             backlog: VecDeque::new(),
+            came_with: Zxid::ZERO,
             synced_to: Zxid(-1),
             acked: Zxid(-1),
             transfer: None,

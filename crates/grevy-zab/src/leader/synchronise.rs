@@ -26,6 +26,9 @@ impl Leader {
         if let Some(server) = self.learner(link) {
             self.acked.remove(&server);
         }
+        if let Some(progress) = self.links.get_mut(&link) {
+            progress.came_with = last;
+        }
         let end = self.agreed_end(common);
         if self.mode == Mode::Relays && last > end {
             let text = "it has transactions that this follower does not know to be committed";
@@ -207,9 +210,27 @@ impl Leader {
     /// Sends the snapshot at `zxid`, and everything after it.
     fn send_snapshot(&mut self, common: &mut Common, now: Time, link: LinkId, zxid: Zxid) {
         if !self.spares(common, link, zxid, &[]) {
-            common.send(link, Packet::Snap(zxid));
+            let named = self.name_of_snapshot(common, link, zxid);
+            common.send(link, Packet::Snap(named));
             common.output(Output::SendSnapshot { link, zxid });
             self.send_history(common, now, link, zxid, &[]);
+        }
+    }
+
+    /// Returns the zxid that a learner is told for the snapshot at `zxid`. A Java learner keeps its log, and replays
+    /// everything behind that zxid at its next start. The beginning of this epoch hides its uncommitted transactions.
+    fn name_of_snapshot(&self, common: &Common, link: LinkId, zxid: Zxid) -> Zxid {
+        let beginning = self.epoch_zxid();
+        let keeps_more = self.links.get(&link).is_some_and(|learner| {
+            let has_told = |server| common.pasts.contains_key(&server);
+            let is_grevy = learner.restores || learner.server.is_some_and(has_told);
+            !is_grevy && zxid < learner.came_with && learner.came_with <= beginning
+        });
+        let next = common.history.next_after(zxid);
+        let has_earlier_epochs = self.is_established() && next.is_none_or(|next| next > beginning);
+        match keeps_more && has_earlier_epochs {
+            true => beginning,
+            false => zxid,
         }
     }
 
