@@ -11,6 +11,7 @@
 
 mod collector;
 mod delivery;
+mod reader;
 mod shared;
 
 pub(crate) use collector::Collector;
@@ -24,9 +25,10 @@ use alloc::vec::Vec;
 use grevy_proto::Zxid;
 use grevy_proto::acl::perms;
 use grevy_proto::event::{EventType, encode_notification};
-use grevy_tree::permission::{AccessList, Checker};
+use grevy_tree::permission::AccessList;
 use grevy_tree::watch::WatcherId;
 use grevy_tree::{Change, WatchTable};
+use reader::Reader;
 
 /// Bytes from which on a run takes no further events. A connection also sends so many copied bytes before it gets
 /// more. Otherwise, events would take up memory faster than other threads can send them.
@@ -193,11 +195,11 @@ impl Run {
 
     /// Gives a connection the events behind `from`, if its client may read the znodes. `index`: this run's index.
     /// Returns the number of bytes that count towards a [`BURST`].
-    fn send(
-        &self,
+    fn send<'a>(
+        &'a self,
         (index, from): (usize, Mark),
         shared: Option<&Arc<SharedFrames>>,
-        (config, checker): (&NodeConfig, &Checker),
+        reader: &mut Reader<'a>,
         to: &mut Connection,
     ) -> usize {
         let (bytes, count) = match index.cmp(&from.run) {
@@ -205,7 +207,8 @@ impl Run {
             core::cmp::Ordering::Equal => (from.bytes, from.count),
             core::cmp::Ordering::Greater => (0, 0),
         };
-        let may_read = |acl| config.may_read(checker, acl, to.ids());
+        let config = reader.config;
+        let may_read = |acl| reader.may_read(acl, to.ids());
         if count == self.count || !self.acl.as_deref().is_none_or(may_read) {
             return 0;
         }

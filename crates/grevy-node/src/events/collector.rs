@@ -5,7 +5,7 @@
 //! tree: all events are sent before others may read.
 
 use super::delivery::{Delivery, Lagging};
-use super::{Events, Mark, Pool};
+use super::{Events, Mark, Pool, Reader};
 use crate::clients::Clients;
 use crate::config::NodeConfig;
 use crate::connection::{ClientId, Connection};
@@ -17,7 +17,6 @@ use alloc::vec::Vec;
 use core::cell::{Cell, RefCell};
 use grevy_proto::SessionId;
 use grevy_tree::Tree;
-use grevy_tree::permission::Checker;
 use grevy_tree::watch::WatcherId;
 
 /// Number of watchers from which on events are collected. Small in builds with assertions, so that simulations often collect.
@@ -196,10 +195,10 @@ impl Waiting {
     fn tell(&mut self, client: ClientId, config: &NodeConfig, to: &mut Connection) {
         let watcher = WatcherId(client.0);
         let from = self.told.get(&watcher).copied().unwrap_or_default();
-        let (mut watches, checker) = (false, Checker::default());
+        let (mut watches, mut reader) = (false, Reader::new(config));
         for (index, run) in self.events.runs.iter().enumerate().skip(from.run) {
             if run.watchers.binary_search(&watcher).is_ok() {
-                run.send((index, from), None, (config, &checker), to);
+                run.send((index, from), None, &mut reader, to);
                 watches = true;
             }
         }

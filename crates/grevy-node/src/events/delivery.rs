@@ -2,22 +2,19 @@
 //! for a thousand runs with a thousand watchers.
 
 use super::shared::{Pool, SharedFrames};
-use super::{BURST, Mark, Run};
+use super::{BURST, Mark, Reader, Run};
 use crate::clients::Clients;
 use crate::config::NodeConfig;
 use crate::connection::{ClientId, Connection, Lag};
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use grevy_tree::permission::Checker;
 use grevy_tree::watch::WatcherId;
 
 /// Most connections that get events before others may read the tree.
 const CONNECTIONS_AT_ONCE: usize = 1024;
 /// Work for having a connection send, in short events.
 const HURRY: usize = 256;
-/// Checking a permission for this many identities takes about as long as a short event.
-const IDENTITIES: usize = 8;
 /// Steps from which on a round takes no further runs. This bounds the memory and the time for sorting.
 const ROUND: usize = if cfg!(debug_assertions) { 4 } else { 1 << 16 };
 
@@ -127,12 +124,12 @@ impl<'a, C: Clients> Delivery<'a, C> {
     /// count towards the burst.
     fn fill(&mut self, steps: &[Step], from: Mark, to: &mut Connection) -> (usize, usize) {
         let (mut done, mut burst) = (0, 0);
-        let (checker, check) = (Checker::default(), to.ids().len() / IDENTITIES);
+        let mut reader = Reader::new(self.config);
         for step in steps {
             let run = &self.runs[step.run];
             let shared = self.shared.get(step.run).and_then(Option::as_ref);
-            burst += run.send((step.run, from), shared, (self.config, &checker), to);
-            self.work += run.work(shared.is_some()) + run.acl.as_ref().map_or(0, |_| check);
+            burst += run.send((step.run, from), shared, &mut reader, to);
+            self.work += run.work(shared.is_some()) + reader.take_work();
             done += 1;
             if burst >= BURST || self.is_slice_full() {
                 break;

@@ -32,6 +32,8 @@ struct Logins {
     named: HashTable<(u64, usize)>,
     /// All other identities.
     others: Vec<usize>,
+    /// The identity that last had a permission. Mostly, it has the next one, too.
+    recent: Cell<Option<usize>>,
 }
 
 impl Checker {
@@ -55,9 +57,13 @@ impl Checker {
         }
         let may = |place: usize| {
             let id = ids.get(place);
-            id.is_some_and(|id| schemes.permits(acl, perm, slice::from_ref(id)))
+            let may = id.is_some_and(|id| schemes.permits(acl, perm, slice::from_ref(id)));
+            if may {
+                logins.recent.set(Some(place));
+            }
+            may
         };
-        if logins.others.iter().any(|place| may(*place)) {
+        if logins.recent.get().is_some_and(may) || logins.others.iter().any(|place| may(*place)) {
             return true;
         }
         let named = &logins.named;
@@ -99,6 +105,7 @@ impl Logins {
             seed: acl.seed,
             named,
             others,
+            recent: Cell::new(None),
         }
     }
 }
