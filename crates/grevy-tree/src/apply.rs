@@ -99,7 +99,7 @@ impl Tree {
     ) -> Option<Applied> {
         self.hindsight.begin(header.zxid);
         self.half_applied = true;
-        match txn {
+        let applied = match txn {
             Txn::Multi(parts) => self.multi(header, parts, progress, most, changes),
             Txn::CreateSession(timeout) => {
                 self.sessions.insert(header.session, *timeout);
@@ -115,19 +115,21 @@ impl Tree {
                 }
                 progress.deleted += slice.len();
                 let most = most - slice.len();
-                if slice.len() < rest.len() || !self.delete_others(header, progress, most, changes)
-                {
-                    return None;
-                }
-                self.sessions.remove(header.session);
-                Some(Applied::Done)
+                let is_whole = slice.len() == rest.len()
+                    && self.delete_others(header, progress, most, changes);
+                is_whole.then(|| {
+                    self.sessions.remove(header.session);
+                    Applied::Done
+                })
             }
             _ => Some(match self.operation(header, txn, changes) {
                 Ok(Some(stat)) => Applied::Stat(stat),
                 Ok(None) => Applied::Done,
                 Err(code) => Applied::Error(code),
             }),
-        }
+        };
+        self.settle_usage();
+        applied
     }
 
     /// Ends a transaction behind its last slice: now everybody may see its changes.
@@ -243,6 +245,7 @@ impl Tree {
         changes: Changes<'_>,
     ) -> Result<Stat, ErrorCode> {
         let path = &*create.path;
+        self.settle_usage_for(path);
         let owner = match create.kind {
             CreateKind::Plain { ephemeral } | CreateKind::Plain2 { ephemeral } => match ephemeral {
                 true => header.session.0,
@@ -331,6 +334,7 @@ impl Tree {
     }
 
     fn delete_leaf(&mut self, id: u32, path: &str, parent: u32, changes: Changes<'_>) {
+        self.settle_usage_for(path);
         self.preserve(id);
         let bytes = self.arena.node(id).data_len() as i64;
         let acl = self.remove(id, path);
@@ -346,6 +350,7 @@ impl Tree {
         changes: Changes<'_>,
     ) -> Result<Stat, ErrorCode> {
         let path = root_is_empty(&set.path);
+        self.settle_usage_for(path);
         let id = self.find_at(path, header.zxid).ok_or(ErrorCode::NoNode)?;
         if set.reconfig {
             let before = self.config_znode();
@@ -368,6 +373,7 @@ impl Tree {
 
     fn set_acl(&mut self, set: &SetAclTxn<'_>, zxid: Zxid) -> Result<Stat, ErrorCode> {
         let path = root_is_empty(&set.path);
+        self.settle_usage_for(path);
         let id = self.find_at(path, zxid).ok_or(ErrorCode::NoNode)?;
         self.preserve(id);
         self.replace_acl(id, &set.acl);
@@ -469,6 +475,7 @@ impl Tree {
             let deleted = self.delete(&orphan.path, self.last_zxid, &mut |_| {});
             deleted.is_ok()
         });
+        self.settle_usage();
         if !orphans.is_empty() {
             // No transaction says that they are gone.
             self.hindsight.forget(self.last_zxid);

@@ -1,9 +1,11 @@
 //! Quotas: limits and usage of subtrees, kept in znodes below `/zookeeper/quota`.
 //! Source: `Quotas`, `StatsTrack`, `PathTrie`, `DataTree.updateQuotaStat`.
 
+mod counting;
 mod paths;
 mod text;
 
+pub(crate) use counting::Uncounted;
 pub(crate) use paths::Quotas;
 pub use text::StatsTrack;
 pub(crate) use text::{added, limits_in, read_part, usage_in};
@@ -11,7 +13,7 @@ pub(crate) use text::{added, limits_in, read_part, usage_in};
 use crate::tree::Tree;
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
-use alloc::string::{String, ToString};
+use alloc::string::String;
 use core::ops::Bound;
 
 pub(crate) const QUOTA: &str = "/zookeeper/quota";
@@ -85,74 +87,9 @@ impl Tree {
         limits_in(id.and_then(|id| self.arena.data(id)))
     }
 
-    /// Updates quotas after a create: counts the new znode, and fills it if it is a usage znode.
-    pub(crate) fn count_created(&mut self, path: &str, bytes: usize) {
-        if let Some(subject) = usage_of(path) {
-            self.recount(subject);
-        }
-        self.add_usage(path, bytes as i64, 1);
-    }
-
-    /// Adds to the usage of the quota that applies to `path`. Changes only the usage znode's data,
-    /// without a new version or an event: each server does this for itself.
-    pub(crate) fn add_usage(&mut self, path: &str, bytes: i64, count: i64) {
-        let Some(subject) = self.quotas.nearest(path) else {
-            return;
-        };
-        let Some(id) = self.find(&usage_path(subject)) else {
-            return;
-        };
-        let (usage, text) = added(self.arena.data(id), count, bytes);
-        self.store_usage(id, &text);
-        if count <= 0 && bytes <= 0 || self.exceeded.contains(subject) {
-            return;
-        }
-        let limits = self.limits(subject);
-        let exceeds = |more: i64, used: i64, limit: Option<i64>| {
-            more > 0 && limit.is_some_and(|limit| used > limit)
-        };
-        if exceeds(count, usage.count, limits.count_hard.or(limits.count))
-            || exceeds(bytes, usage.bytes, limits.bytes_hard.or(limits.bytes))
-        {
-            self.exceeded.insert(subject.into());
-        }
-    }
-
     /// Returns the paths of quotas that a create or a setData has exceeded since the last call.
     pub fn take_exceeded_quotas(&mut self) -> BTreeSet<Box<str>> {
         core::mem::take(&mut self.exceeded)
-    }
-
-    /// Recounts the usage of all quotas.
-    pub(crate) fn recount_all(&mut self) {
-        let quotas = core::mem::take(&mut self.quotas);
-        for subject in quotas.paths() {
-            self.recount(subject);
-        }
-        self.quotas = quotas;
-    }
-
-    fn recount(&mut self, subject: &str) {
-        let Some(id) = self.find(&usage_path(subject)) else {
-            return;
-        };
-        let mut usage = StatsTrack::default();
-        let (count, bytes) = match self.find(subject).map(|id| self.arena.node(id)) {
-            Some(top) => {
-                let below = top.below();
-                let bytes = below.bytes + top.data_len() as u64;
-                (i64::from(below.znodes) + 1, bytes.cast_signed())
-            }
-            None => (0, 0),
-        };
-        usage.set(StatsTrack::COUNT, count);
-        usage.set(StatsTrack::BYTES, bytes);
-        self.store_usage(id, &usage.to_string());
-    }
-
-    fn store_usage(&mut self, id: u32, text: &str) {
-        self.preserve(id);
-        self.replace_data(id, Some(text.as_bytes()));
     }
 }
 

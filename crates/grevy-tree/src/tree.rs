@@ -7,7 +7,7 @@ use crate::digest::{self, metadata_change, node_digest};
 use crate::ephemeral_type::EphemeralType;
 use crate::hindsight::Hindsight;
 use crate::index::{Index, PathHasher};
-use crate::quota::{QUOTA, Quotas};
+use crate::quota::{QUOTA, Quotas, Uncounted};
 use crate::sessions::Sessions;
 use crate::snapshot::Progress;
 use crate::watch::long;
@@ -57,6 +57,8 @@ pub struct Tree {
     pub(crate) quotas: Quotas,
     /// Quotas that a change has exceeded since the last [`Tree::take_exceeded_quotas`].
     pub(crate) exceeded: BTreeSet<Box<str>>,
+    /// Changes of usage that are not stored yet. Present only while a slice is applied.
+    pub(crate) uncounted: Option<Uncounted>,
     data_size: i64,
     /// The highest number of created children, and the znode that has it.
     most_created: (u32, u32),
@@ -114,6 +116,7 @@ impl Tree {
             ttl_znodes: BTreeSet::new(),
             quotas: Quotas::default(),
             exceeded: BTreeSet::new(),
+            uncounted: None,
             data_size: 0,
             most_created: (0, ROOT),
             config_before: None,

@@ -356,6 +356,13 @@ fn quotas_that_a_change_exceeds_are_noted() {
     apply(&mut tree, 8, 5, &set_data("/a/c", b"long data", 1));
     apply(&mut tree, 9, 5, &delete("/a/b"));
     assert!(tree.take_exceeded_quotas().is_empty());
+    // A multi is reported if any of its parts goes beyond the limit.
+    let within = vec![delete("/a/c"), create("/a/c", PERSISTENT)];
+    let beyond = vec![create("/a/d", PERSISTENT), delete("/a/d")];
+    for (zxid, parts, exceeded) in [(10, within, 0), (11, beyond, 1)] {
+        apply(&mut tree, zxid, 5, &Txn::Multi(parts));
+        assert_eq!(tree.take_exceeded_quotas().len(), exceeded);
+    }
 }
 
 #[test]

@@ -32,7 +32,8 @@ use grevy_proto::path::split_last;
 use grevy_proto::request::{self, Reconfig};
 use grevy_proto::txn::{DIGEST_VERSION, Txn, TxnDigest, TxnHeader};
 use grevy_proto::{Decode, ErrorCode, Id, OpCode, Reader, SessionId, StatPersisted, Xid, Zxid};
-use pending::{Hashed, PendingZnode, View};
+use pending::{Hashed, PendingZnode, View, is_quota};
+use quota::RecentQuota;
 
 /// Settings that hold for all requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -260,6 +261,7 @@ struct Preparer<'a> {
     /// The number of bytes that the transaction may still grow by.
     room: usize,
     checker: Checker,
+    recent_quota: RecentQuota,
 }
 
 impl<'a> Preparer<'a> {
@@ -275,6 +277,7 @@ impl<'a> Preparer<'a> {
             context,
             room,
             checker: Checker::default(),
+            recent_quota: RecentQuota::default(),
         }
     }
 
@@ -304,6 +307,7 @@ impl<'a> Preparer<'a> {
 impl Preparer<'_> {
     fn write(&mut self, at: Hashed<'_>, old_digest: u32, znode: Option<PendingZnode>) {
         let zxid = self.context.zxid;
+        self.recent_quota.is_outdated |= is_quota(at.path());
         self.pending.write(self.tree, at, zxid, old_digest, znode);
     }
 

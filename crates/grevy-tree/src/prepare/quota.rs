@@ -6,40 +6,76 @@
 use super::pending::{Hashed, PendingZnode, View};
 use super::usage::Amount;
 use super::{Pending, Preparer};
-use crate::quota::{QuotaUsage, added, limits_in, limits_path, usage_in, usage_path};
+use crate::quota::{QuotaLimits, QuotaUsage, added, limits_in, limits_path, usage_in, usage_path};
 use crate::tree::Tree;
+use alloc::rc::Rc;
 use alloc::string::String;
+use core::cell::Cell;
 use grevy_proto::ErrorCode;
 
 /// A quota as it will be after the proposed transactions.
-pub(super) struct Quota<'a> {
-    limits: View<'a>,
+pub(super) struct Quota {
+    /// The topmost znode's path.
+    subject: String,
+    limits: QuotaLimits,
     usage_path: String,
-    usage: View<'a>,
+    usage: Usage,
 }
 
-impl Quota<'_> {
+/// The numbers in a usage znode.
+#[derive(Clone, Copy)]
+enum Usage {
+    /// The tree has yet to count them for the first time.
+    Unknown,
+    /// The tree has these, and will add the proposed changes.
+    Counted(Amount),
+    /// A proposed transaction overwrites them. These include all later changes.
+    Written(Amount),
+}
+
+/// The quota that a request has read last. Most parts of a multi have the same one.
+#[derive(Default)]
+pub(super) struct RecentQuota {
+    quota: Cell<Option<Rc<Quota>>>,
+    /// Whether the request has changed the znodes of any quota. Nothing is remembered from then on.
+    pub(super) is_outdated: bool,
+}
+
+impl Quota {
     /// Returns the usage after the proposed transactions. `None`: the tree has yet to count it for
     /// the first time.
-    pub(super) fn used(&self, pending: &Pending, tree: &Tree) -> Option<Amount> {
+    pub(super) fn used(&self, pending: &Pending) -> Option<Amount> {
+        match self.usage {
+            Usage::Unknown => None,
+            Usage::Counted(amount) => Some(amount.plus(pending.usage.sum(&self.usage_path))),
+            Usage::Written(amount) => Some(amount),
+        }
+    }
+}
+
+impl Usage {
+    /// Reads the usage znode at `path`; `None` if that is missing.
+    fn read(pending: &Pending, tree: &Tree, path: &str) -> Option<Self> {
         let amount = |data| {
             let QuotaUsage { count, bytes } = usage_in(data);
             Amount { count, bytes }
         };
-        let counted = match self.usage {
-            View::Applied(znode) => znode,
+        Some(match pending.look(tree, Hashed::new(tree, path))? {
+            View::Applied(znode) => Self::Counted(amount(znode.data())),
             View::Pending(
                 PendingZnode {
                     data: Some(data), ..
                 },
                 _,
-            ) => return Some(amount(Some(data))),
+            ) => Self::Written(amount(Some(data))),
             // Only the metadata will change, unless the tree has another znode there or none.
             View::Pending(znode, _) => tree
-                .get(&self.usage_path)
-                .filter(|counted| counted.persisted().czxid == znode.stat.czxid)?,
-        };
-        Some(amount(counted.data()).plus(pending.usage.sum(&self.usage_path)))
+                .get(path)
+                .filter(|counted| counted.persisted().czxid == znode.stat.czxid)
+                .map_or(Self::Unknown, |counted| {
+                    Self::Counted(amount(counted.data()))
+                }),
+        })
     }
 }
 
@@ -49,13 +85,13 @@ impl Preparer<'_> {
         if !self.context.config.enforce_quota || (bytes, count) == (0, 0) {
             return Ok(());
         }
-        let Some(quota) = quota(self.pending, self.tree, path) else {
+        let Some(quota) = self.quota(path) else {
             return Ok(());
         };
-        let Some(used) = quota.used(self.pending, self.tree) else {
+        let Some(used) = quota.used(self.pending) else {
             return Ok(());
         };
-        let limits = limits_in(quota.limits.limits());
+        let limits = quota.limits;
         let exceeds = |more: i64, used: i64, limit: Option<i64>| {
             more != 0 && limit.is_some_and(|limit| used.saturating_add(more) > limit)
         };
@@ -72,47 +108,56 @@ impl Preparer<'_> {
         if !self.context.config.enforce_quota || (bytes, count) == (0, 0) {
             return;
         }
-        let Some(quota) = quota(self.pending, self.tree, path) else {
+        let Some(quota) = self.quota(path) else {
             return;
         };
-        let more = Amount { count, bytes };
-        let overwritten = match quota.usage {
-            View::Pending(znode, _) if znode.data.is_some() => Some(znode.clone()),
-            _ => None,
-        };
-        let usage_path = quota.usage_path;
-        self.pending.usage.add(self.context.zxid, &usage_path, more);
+        let (usage_path, more) = (&quota.usage_path, Amount { count, bytes });
+        self.pending.usage.add(self.context.zxid, usage_path, more);
         // The tree will add to the numbers that a client wrote, not to those that it has now.
-        if let Some(mut znode) = overwritten {
+        if let Usage::Written(_) = quota.usage
+            && let Some(znode) = self.look(self.at(usage_path))
+        {
+            let mut znode = znode.edit(usage_path);
             let (_, text) = added(znode.data.as_deref(), count, bytes);
             znode.data_len = text.len();
             znode.data = Some(text.as_bytes().into());
             // Pass 0: the tree's digest excludes usage znodes.
-            self.write(self.at(&usage_path), 0, Some(znode));
+            self.write(self.at(usage_path), 0, Some(znode));
         }
+    }
+
+    /// Like [`quota`], but does not read the same znodes again.
+    fn quota(&self, path: &str) -> Option<Rc<Quota>> {
+        let (subject, recent) = (nearest(self.pending, self.tree, path)?, &self.recent_quota);
+        let known = recent.quota.take();
+        let known = known.filter(|quota| !recent.is_outdated && quota.subject == subject);
+        let found = known.or_else(|| quota(self.pending, self.tree, subject).map(Rc::new));
+        recent.quota.set(found.clone());
+        found
     }
 }
 
 /// Finds the quota for `path`: its own or that of the nearest ancestor with limits. The root has no
 /// quota. Returns `None` also if the usage znode is missing.
-pub(super) fn quota<'a>(pending: &'a Pending, tree: &'a Tree, path: &str) -> Option<Quota<'a>> {
-    let mut path = path;
+pub(super) fn quota(pending: &Pending, tree: &Tree, mut path: &str) -> Option<Quota> {
     loop {
-        let proposed = pending.quotas.nearest(path);
-        let applied = tree.quotas.nearest(path);
-        // Both are prefixes of the path, so the greater one is the longer one.
-        let subject = proposed.max(applied)?;
-        let limits = limits_path(subject);
-        if let Some(limits) = pending.look(tree, Hashed::new(tree, &limits)) {
+        let subject = nearest(pending, tree, path)?;
+        if let Some(limits) = pending.look(tree, Hashed::new(tree, &limits_path(subject))) {
             let usage_path = usage_path(subject);
-            let usage = pending.look(tree, Hashed::new(tree, &usage_path))?;
             return Some(Quota {
-                limits,
+                subject: subject.into(),
+                limits: limits_in(limits.limits()),
+                usage: Usage::read(pending, tree, &usage_path)?,
                 usage_path,
-                usage,
             });
         }
         // The limits are about to be deleted; try the ancestors.
         path = &path[..subject.rfind('/')?];
     }
+}
+
+/// Returns `path` or its nearest ancestor with applied or proposed limits.
+fn nearest<'p>(pending: &Pending, tree: &Tree, path: &'p str) -> Option<&'p str> {
+    // Both are prefixes of the path, so the greater one is the longer one.
+    pending.quotas.nearest(path).max(tree.quotas.nearest(path))
 }

@@ -1,4 +1,4 @@
-//! The text in the znodes of a quota. Each change below the quota reads it, so only [`StatsTrack`] copies names.
+//! The text in the znodes of a quota. Each transaction below the quota reads it, so only [`StatsTrack`] copies names.
 
 use super::{QuotaLimits, QuotaUsage};
 use alloc::borrow::Cow;
@@ -8,7 +8,7 @@ use alloc::string::String;
 use core::fmt::{self, Write};
 
 /// Longest part of a limits or usage znode's data that is read, in bytes. It is read with each
-/// change below the quota. All four numbers need 125 bytes at most.
+/// transaction below the quota. All four numbers need 125 bytes at most.
 const LONGEST: usize = 256;
 
 /// The numbers in a limits or usage znode's data, by name: `count=5,bytes=10`. Further numbers

@@ -55,7 +55,7 @@ fn known(leader: &Leader, path: &str) -> Known {
     let (pending, tree) = (&leader.pending, &leader.tree);
     match crate::prepare::quota::quota(pending, tree, path) {
         None => Known::NoUsage,
-        Some(quota) => match quota.used(pending, tree) {
+        Some(quota) => match quota.used(pending) {
             None => Known::Uncounted,
             Some(used) => Known::Counted(used),
         },
@@ -109,5 +109,28 @@ proptest! {
             }
         }
         leader.apply_all();
+    }
+
+    #[test]
+    fn a_multi_is_decided_and_counted_like_its_single_parts(
+        parts in proptest::collection::vec(proptest::sample::select(&PARTS[..]), 0..40),
+    ) {
+        let limited = || quota::limited("count=-1,bytes=-1=;byteHardLimit=8;countHardLimit=3");
+        let (mut single, mut together) = (limited(), limited());
+        let mut accepted = String::from("multi ");
+        for part in parts {
+            let txn = single.propose(part);
+            if txn.contains("error") {
+                let multi = together.propose(&format!("{accepted}{part}"));
+                prop_assert!(multi.contains(&txn), "{multi} lacks {txn}");
+            } else {
+                accepted += &format!("{part} + ");
+            }
+        }
+        prop_assert!(!together.propose(&accepted).contains("error"));
+        single.apply_all();
+        together.apply_all();
+        prop_assert!(single.tree.quotas().eq(together.tree.quotas()));
+        prop_assert_eq!(single.tree.take_exceeded_quotas(), together.tree.take_exceeded_quotas());
     }
 }
