@@ -117,6 +117,9 @@ struct Options {
     /// Only the neighbours in `beside` whose names contain this text; may be repeated.
     #[arg(long)]
     neighbour: Vec<String>,
+    /// Number of neighbours in `beside` that send at the same time.
+    #[arg(long, default_value_t = 3)]
+    at_once: usize,
     /// Writes per second in `million-set`, `million-snapshot`, `ens-rate` and `ens-joining`.
     #[arg(long, default_value_t = 5_000)]
     rate: u64,
@@ -260,6 +263,7 @@ fn measure(options: &Options, rows: &Rows, mut kinds: Vec<Kind>) -> Result<ExitC
         sessions: options.sessions,
         watchers: options.watchers,
         neighbours: options.neighbour.clone(),
+        at_once: options.at_once,
         rate: options.rate.max(1),
         wait_idle: Duration::from_secs_f64(options.wait_idle),
         attempts: options.attempts.max(1),

@@ -13,8 +13,8 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// Number of neighbours that send their requests at the same time.
-const NEIGHBOURS: usize = 3;
+/// Number of addresses over which the neighbours are spread.
+const PLACES: usize = 3;
 /// Ordinary requests per second.
 const GETS: u64 = 1000;
 const SETS: u64 = 200;
@@ -86,7 +86,7 @@ impl Neighbour {
 /// The servers to which the clients of a row connect.
 struct Places {
     ordinary: Target,
-    neighbours: [SocketAddr; NEIGHBOURS],
+    neighbours: [SocketAddr; PLACES],
 }
 
 /// Measures a single server.
@@ -99,7 +99,7 @@ pub fn measure(bench: &mut Bench<'_>, kind: Kind) -> Result<()> {
     drop(ready(&mut child)?);
     let places = Places {
         ordinary: child.target,
-        neighbours: [child.target.address; NEIGHBOURS],
+        neighbours: [child.target.address; PLACES],
     };
     measure_all(bench, kind, "beside", &places)?;
     child.stop()?;
@@ -107,7 +107,7 @@ pub fn measure(bench: &mut Bench<'_>, kind: Kind) -> Result<()> {
     Ok(())
 }
 
-/// Measures ordinary clients at a follower, while each server of the ensemble has one neighbour.
+/// Measures ordinary clients at a follower, while the neighbours are spread over all servers.
 pub fn measure_ensemble(bench: &mut Bench<'_>, kind: Kind, row: &'static str) -> Result<()> {
     let mut ensemble = Ensemble::new(bench.launcher, kind, "beside")?.without_routine_snapshots();
     if kind == Kind::Grevy {
@@ -167,9 +167,11 @@ fn beside(bench: &Bench<'_>, places: &Places, neighbour: Neighbour) -> Result<[f
     let stop = AtomicBool::new(false);
     let ran = std::thread::scope(|scope| {
         let stop = &stop;
-        let neighbours: [_; NEIGHBOURS] = std::array::from_fn(|number| {
-            scope.spawn(move || neighbour.disturb(number, places.neighbours[number], stop))
-        });
+        let servers = places.neighbours.into_iter().cycle();
+        let neighbours: Vec<_> = (0..bench.settings.at_once)
+            .zip(servers)
+            .map(|(number, server)| scope.spawn(move || neighbour.disturb(number, server, stop)))
+            .collect();
         let warm = clock::now() + SECOND;
         let end = warm + bench.settings.measure.as_nanos() as u64;
         let ran = fixed::run(&places.ordinary, streams, warm, |now| now > end);

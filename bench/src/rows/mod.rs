@@ -75,6 +75,8 @@ pub struct Settings {
     pub watchers: usize,
     /// Parts of the names of the neighbours in `beside`. Empty: all neighbours.
     pub neighbours: Vec<String>,
+    /// Number of neighbours that send at the same time.
+    pub at_once: usize,
     /// Writes per second in `million-set`.
     pub rate: u64,
     /// Longest wait before each measurement until other processes are idle.
