@@ -9,7 +9,7 @@ import pytest
 from harness import fourletter, records
 from harness.contents import Contents, open_session
 from harness.waiting import wait_until
-from harness.wire import Op
+from harness.wire import Op, Wire
 from histories.disk import read_disk
 from histories.load import Load
 
@@ -143,6 +143,27 @@ def test_uncommitted_writes_of_old_leader_are_removed(new_ensemble, network, dep
         # Restart it: the writes must not come back from its disk either.
         ensemble.kill(3)
         ensemble.start(3)
+
+
+def test_client_of_a_new_java_leader_can_move_before_the_first_write(new_ensemble):
+    ensemble = new_ensemble("grevy", "java", "grevy", config={"maxSessionTimeout": 120_000}).start_led_by(3)
+    with Wire(ensemble.port(3)) as first:
+        session = first.connect(timeout=120_000)
+    ensemble.await_same()
+    ensemble.kill(3)
+    assert ensemble.await_leader(among=[1, 2]) == 2
+
+    def zxid_at(sid, seen):
+        with Wire(ensemble.port(sid)) as wire:
+            wire.connect(last_zxid=seen, session=session.id, password=session.password)
+            return wire.call(Op.EXISTS, records.path_and_watch("/"))[0].zxid
+
+    beginning = zxid_at(2, 0)
+    assert beginning & 0xFFFFFFFF == 0
+    assert zxid_at(1, beginning) <= beginning
+    for ahead in (beginning + 1, beginning + (1 << 32)):
+        with pytest.raises(ConnectionError):
+            zxid_at(1, ahead)
 
 
 def test_java_server_that_rejoins_an_idle_leader_does_not_replay_its_uncommitted_writes(new_ensemble, network):

@@ -12,7 +12,8 @@
 //!
 //! Replies and events are appended to one buffer, in the order of the states that they describe.
 //! Only a holder of the tree's lock (shared to read, exclusive to apply) may touch a connection.
-//! Therefore an event always comes before the data that it announces.
+//! Therefore an event always comes before the data that it announces. Only [early answers to
+//! pings](Connection::answer_ping_ahead) need no lock, because they describe no state.
 
 mod answers;
 mod buffer;
@@ -22,6 +23,7 @@ mod handshake;
 mod identities;
 mod looking_back;
 pub mod notebook;
+mod pings;
 mod reason;
 mod sasl;
 mod stats;
@@ -32,6 +34,7 @@ mod writing;
 
 pub use buffer::OutputBuffer;
 pub use handshake::Connect;
+pub use pings::is_ping;
 pub use reason::CloseReason;
 pub use stats::ConnectionStats;
 pub(crate) use watching::{Frames, Lag};
@@ -108,7 +111,10 @@ enum State {
     /// Nothing received yet.
     New,
     /// Waits for the node to open or refuse the session.
-    Opening,
+    Opening {
+        /// The last zxid that the client has seen.
+        seen: Zxid,
+    },
     Open(SessionId),
     /// Sends what is in the output buffer, and nothing more.
     Closing(CloseReason),
@@ -325,7 +331,7 @@ impl Connection {
     pub fn is_receptive(&self, config: &NodeConfig) -> bool {
         match self.state {
             State::New => true,
-            State::Opening | State::Closing(_) => false,
+            State::Opening { .. } | State::Closing(_) => false,
             State::Open(_) => {
                 self.looking_back.is_none()
                     && !self.writing.is_held()
@@ -386,7 +392,7 @@ impl Connection {
         match self.state {
             State::New => self.handle_connect(frame, view),
             State::Open(session) => self.handle_request(session, frame, view),
-            State::Opening | State::Closing(_) => Action::None,
+            State::Opening { .. } | State::Closing(_) => Action::None,
         }
     }
 

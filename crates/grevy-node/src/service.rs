@@ -117,6 +117,14 @@ impl Node {
         self.follow_up(now);
     }
 
+    /// The highest zxid that stands for this server's state. Until the first write of an epoch, Java servers may
+    /// tell their clients the beginning of that epoch. These clients must be able to move here.
+    pub(crate) fn reached(&self, tree: &Tree) -> Zxid {
+        let epoch = self.served_in.filter(|_| self.service == Service::Open);
+        let beginning = epoch.map_or(Zxid::ZERO, |epoch| Zxid::new(epoch, 0));
+        tree.last_zxid().max(beginning)
+    }
+
     /// Decides from when on the next report names sessions, as the service begins.
     fn rewind_reports(&mut self) {
         // The first report to a new leader names all sessions of this server. The leader keeps them if a later report is late.

@@ -64,6 +64,10 @@ impl Node {
             clients.with(ask.client, |c| c.close(CloseReason::NotServing));
             return;
         }
+        let reached = self.reached(tree);
+        if clients.with(ask.client, |c| c.refuse_if_ahead(reached)) == Some(true) {
+            return;
+        }
         match ask.session {
             _ if self.service == Service::ReadOnly => self.open_read_only(now, clients, ask),
             SessionId::NONE if self.has_local_sessions() => {

@@ -40,12 +40,10 @@ impl Connection {
         if request.is_for_keeper() {
             return Action::Close(CloseReason::WideXids);
         }
-        let last = view.tree.last_zxid();
-        if request.last_zxid_seen > last {
-            return Action::Close(CloseReason::ZxidAhead {
-                seen: request.last_zxid_seen,
-                last,
-            });
+        let (seen, last) = (request.last_zxid_seen, view.tree.last_zxid());
+        // Only the node knows whether the tree has reached the beginning of an epoch.
+        if seen > last && seen.counter() > 0 {
+            return Action::Close(CloseReason::ZxidAhead { seen, last });
         }
         let asked = Duration::from_millis(u64::try_from(request.timeout).unwrap_or(0));
         let timeout = asked
@@ -53,7 +51,7 @@ impl Connection {
             .min(view.config.max_session_timeout);
         self.timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
         self.read_only_byte = request.read_only.is_some();
-        self.state = State::Opening;
+        self.state = State::Opening { seen };
         Action::Connect(Connect {
             client: self.id,
             session: request.session,
@@ -62,6 +60,17 @@ impl Connection {
             // Without a leader, nothing can be confirmed.
             read_only: request.read_only == Some(true) && !self.confirms,
         })
+    }
+
+    /// Closes the connection if its client has seen a later state than `last`. Returns whether that is so.
+    pub(crate) fn refuse_if_ahead(&mut self, last: Zxid) -> bool {
+        match self.state {
+            State::Opening { seen } if seen > last => {
+                self.close(CloseReason::ZxidAhead { seen, last });
+                true
+            }
+            _ => false,
+        }
     }
 
     /// Tells the client that its session is open. Returns whether the connection accepts the
@@ -76,7 +85,7 @@ impl Connection {
     }
 
     fn open(&mut self, session: SessionId, now: Time, read_only: bool) -> bool {
-        if !matches!(self.state, State::Opening) {
+        if !matches!(self.state, State::Opening { .. }) {
             return false;
         }
         let timeout = i32::try_from(self.timeout_ms).unwrap_or(i32::MAX);
@@ -103,14 +112,14 @@ impl Connection {
 
     /// Closes a connection whose session cannot be opened now.
     pub(crate) fn close_newcomer(&mut self) {
-        if matches!(self.state, State::Opening) {
+        if matches!(self.state, State::Opening { .. }) {
             self.close(CloseReason::NotServing);
         }
     }
 
     /// Refuses a session that the node does not know, or whose password was wrong.
     pub fn session_refused(&mut self, session: SessionId) {
-        if !matches!(self.state, State::Opening) {
+        if !matches!(self.state, State::Opening { .. }) {
             return;
         }
         self.send_connect_response(&ConnectResponse::refuse(), false);

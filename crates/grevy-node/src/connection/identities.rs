@@ -61,6 +61,13 @@ impl Connection {
         Ok(())
     }
 
+    /// Closes the connection because the server has no memory for its identities, and frees these.
+    /// The client is told of no failed login: it would give up its session, although another server may have room.
+    pub fn close_for_ids(&mut self) {
+        self.close(CloseReason::NoRoomForIds);
+        self.ids = self.ids.iter().take(1).cloned().collect();
+    }
+
     #[inline]
     pub(super) fn is_authenticated(&self, config: &AuthConfig) -> bool {
         config.required_schemes.is_empty()

@@ -32,6 +32,8 @@ pub enum CloseReason {
     AuthFailed,
     /// The client's identities are more or longer than servers can pass on with each write.
     TooManyIds,
+    /// The client has unusually many or long identities, and the server's memory for such ones is used up.
+    NoRoomForIds,
     /// An exchange of SASL tokens failed.
     SaslFailed(SaslRefusal),
     /// A SASL packet has no token.
@@ -92,6 +94,10 @@ impl fmt::Display for CloseReason {
                 write!(f, "session {session} moved to another connection")
             }
             Self::AuthFailed => f.write_str("authentication failed"),
+            Self::NoRoomForIds => f.write_str(
+                "memory for logins is used up, and this client's logins take more than 4 KiB; \
+                 clients must use fewer or shorter names on each connection",
+            ),
             Self::TooManyIds => f.write_str(
                 "the client has authenticated as more than 256 users, or their names exceed 64 KiB; \
                  it must use fewer or shorter names on one connection",

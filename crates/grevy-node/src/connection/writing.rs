@@ -92,6 +92,11 @@ impl Connection {
         self.writing.last_weight as usize
     }
 
+    /// Whether the connection accepts no frame because watchers are too slow for its writes.
+    pub fn waits_for_watchers(&self) -> bool {
+        self.writing.is_held()
+    }
+
     /// Accepts so many more writes, and then no frame until this function or [`Connection::release`] is called.
     pub(crate) fn hold_after(&mut self, writes: u16) {
         self.writing.allowed = Some(writes);

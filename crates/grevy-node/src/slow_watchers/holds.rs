@@ -10,7 +10,7 @@ use alloc::collections::BTreeMap;
 use core::time::Duration;
 
 /// A writer that is held back gets one write through in this time, or in a quarter of its session's timeout.
-/// Its pings wait behind its writes, so only these replies keep it from leaving.
+/// These replies keep it from leaving if its pings are too far behind its writes to be found.
 const LONGEST: Duration = Duration::from_secs(1);
 /// Writes that pass in the first beat after a hold. The number grows by a quarter with each beat.
 const FIRST_STEP: u16 = 4;
