@@ -1,5 +1,6 @@
 """How much memory clients can make a server hold, and whether the system gets it back."""
 
+import contextlib
 import socket
 import subprocess
 
@@ -15,6 +16,7 @@ from test_robustness import Crowd, raise_file_limit
 
 MIB = 1 << 20
 EPHEMERAL = 1
+NO_NODE = -101
 ADD_WATCH = 106
 PERSISTENT_RECURSIVE = 1
 GET_VALUE = frame(int32(1) + int32(Op.GET_DATA) + records.path_and_watch("/value"))
@@ -194,6 +196,69 @@ def test_long_requests_behind_a_write_without_a_quorum_hold_bounded_memory(new_e
     for sid in followers:
         ensemble.resume(sid)
     crowd.close()
+
+
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize(
+    ("clients", "op", "record", "each"),
+    [
+        (5000, Op.SET_DATA, records.set_data("/none", bytes(6000)), 15),
+        (5000, Op.SET_DATA, records.set_data("/none", bytes(60_000)), 1),
+        (400, Op.EXISTS, records.path_and_watch("/" + "x" * 1_000_000), 1),
+    ],
+    ids=["short writes", "medium writes", "long reads"],
+)
+def test_requests_that_have_to_wait_hold_bounded_memory_and_all_get_answers(new_ensemble, clients, op, record, each):
+    raise_file_limit(clients + 300)
+    config = {"syncLimit": 1000, "minSessionTimeout": 300_000, "maxSessionTimeout": 300_000}
+    ensemble = new_ensemble("grevy", "grevy", config=config).start()
+    leader = ensemble.await_leader()
+    [follower] = set(ensemble.ids) - {leader}
+    crowd = Crowd(ensemble.port(leader))
+    for number in range(clients):
+        crowd.add(number, frame(records.connect()))
+    crowd.receive_all()
+    crowd.shrink_sockets()
+    ensemble.pause(follower)
+    requests = SET_ROOT + frame(int32(1) + int32(op) + record) * each
+    crowd.send_in_turns(requests, 100_000, patience=2, when_stuck=lambda: ensemble.resume(follower))
+    ensemble.resume(follower)
+    codes = [read_header(payload).err for payload in crowd.receive_all(each=1 + each)]
+    assert codes == ([0] + [NO_NODE] * each) * clients
+    assert memory(ensemble[leader], "VmHWM") < 256 * MIB
+    crowd.close()
+
+
+@pytest.mark.timeout(300)
+def test_long_logins_hold_bounded_memory_and_leave_room_for_ordinary_ones(new_server):
+    raise_file_limit(5300)
+    server = new_server(config={"minSessionTimeout": 300_000, "maxSessionTimeout": 300_000}, kind="grevy").start()
+
+    def logs_in(wire, user):
+        try:
+            wire.send(Op.AUTH, records.auth("digest", user + b":secret"))
+            wire.send(Op.PING)
+            return [wire.receive().err for _ in range(2)] == [0, 0]
+        except ConnectionError:
+            return False
+
+    def newcomer_logs_in(user):
+        with Wire(server.port) as wire:
+            wire.connect()
+            return logs_in(wire, user)
+
+    long = b"u" * 60_000
+    with contextlib.ExitStack() as stack:
+        crowd = []
+        for _ in range(5000):
+            crowd.append(stack.enter_context(Wire(server.port)))
+            crowd[-1].send_frame(records.connect())
+        for wire in crowd:
+            wire.receive_frame()
+        assert {logs_in(wire, long) for wire in crowd} == {True, False}
+        assert memory(server, "VmHWM") < 256 * MIB
+        assert newcomer_logs_in(b"alice")
+    wait_until(lambda: newcomer_logs_in(long), "long logins have room again")
 
 
 def test_idle_connections_keep_no_room_for_their_earlier_requests(server):

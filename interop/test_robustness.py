@@ -217,16 +217,21 @@ class Crowd:
         self._socks[number] = sock
         self._received[number] = b""
 
+    def shrink_sockets(self):
+        """Makes sending wait for the server after little data."""
+        for sock in self._socks.values():
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 100_000)
+
     def send_all(self, make):
         for number, sock in self._socks.items():
             data = make(number)
             if data is not None:
                 sock.sendall(data)
 
-    def send_in_turns(self, data: bytes, piece: int, patience: float | None = None):
+    def send_in_turns(self, data: bytes, piece: int, patience: float | None = None, when_stuck=None):
         """Sends the data on all connections, one piece after the other wherever a socket takes it.
 
-        With `patience`, gives up when no socket has taken anything for so many seconds.
+        With `patience`, gives up when no socket has taken anything for so many seconds, or calls `when_stuck`.
         """
         with selectors.DefaultSelector() as selector:
             for sock in self._socks.values():
@@ -234,7 +239,9 @@ class Crowd:
             while selector.get_map():
                 ready = selector.select(patience or 60)
                 if patience and not ready:
-                    return
+                    if not when_stuck:
+                        return
+                    when_stuck()
                 for key, _ in ready:
                     sent = key.data + key.fileobj.send(data[key.data : key.data + piece])
                     if sent < len(data):

@@ -77,7 +77,8 @@ pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
         // Those who were let in may have left without asking for anything.
         shared.clients.let_in();
         let time = shared.clock.time();
-        shared.backlog.uploads().pass_over_slow(time);
+        shared.backlog.pass_over_slow(time);
+        shared.clients.wake_due(time);
         shared.load.tick();
         shared.refusals.sum_up(now);
         shared.farewells.sum_up(now);

@@ -14,10 +14,12 @@
 //! A busy network loses packets, and TCP then rests for seconds. Its clients get more time, as long as
 //! the limit holds.
 
-use super::uploads::Uploads;
+use super::fair_line::FairLine;
+use super::logins::Logins;
+use super::received::Received;
+use super::uploads::{Kind, Uploads};
 use grevy_node::{ClientId, Time};
 use parking_lot::{Mutex, MutexGuard};
-use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -34,6 +36,8 @@ const MOST: usize = 4 * LIMIT;
 pub const LARGE_OUTPUT: usize = 64 << 10;
 /// Bytes of one client's output from which on writers wait for it. At eight times as much, events get it cut off.
 const MUCH: usize = 4 << 20;
+/// Answers with this many bytes or more have the same place in line, so that none waits for many rounds of others.
+const LAST: usize = 1 << 20;
 /// Fewer bytes than this are not counted: most connections hold them only for a moment.
 const SMALL: usize = 16 << 10;
 /// Time without progress after which a client counts as not reading.
@@ -62,12 +66,17 @@ pub struct Backlog {
     shared: AtomicUsize,
     connections: AtomicUsize,
     /// Connections that wait for room for a long answer, each with its expected bytes.
-    line: Mutex<VecDeque<(ClientId, usize)>>,
+    line: Mutex<FairLine<(ClientId, usize)>>,
     has_line: AtomicBool,
     line_has_formed: Notify,
     /// Most bytes that clients may take up while they wait for the server.
     most: usize,
-    uploads: Mutex<Uploads>,
+    long_reads: Mutex<Uploads>,
+    long_writes: Mutex<Uploads>,
+    /// The requests that are received and not handled yet.
+    pub(super) received: Received,
+    /// The logins of all connections.
+    pub(super) logins: Logins,
 }
 
 impl Default for Backlog {
@@ -84,6 +93,7 @@ impl Backlog {
             0 => LIMIT,
             _ => (memory / 4).clamp(LEAST, LIMIT),
         };
+        let most = (memory / 8).clamp(limit, MOST);
         Self {
             limit,
             bytes: AtomicUsize::new(0),
@@ -94,8 +104,12 @@ impl Backlog {
             line: Mutex::default(),
             has_line: AtomicBool::new(false),
             line_has_formed: Notify::new(),
-            most: (memory / 8).clamp(limit, MOST),
-            uploads: Mutex::new(Uploads::within(limit / 2)),
+            most,
+            long_reads: Mutex::new(Uploads::within(limit / 8)),
+            long_writes: Mutex::new(Uploads::within(limit / 2)),
+            // Together with the passes, this stays below the amount from which on waiting clients are disconnected.
+            received: Received::within((most / 4).min(limit / 4 * 3)),
+            logins: Logins::within(most / 4),
         }
     }
 
@@ -123,12 +137,25 @@ impl Backlog {
 
     /// Whether clients must be looked after at short intervals.
     pub fn needs_care(&self) -> bool {
-        self.is_short() || self.has_line() || self.uploads().waiting() > 0
+        let lacks_passes = |kind| self.uploads(kind).waiting() > 0;
+        self.is_short() || self.has_line() || Kind::ALL.into_iter().any(lacks_passes)
     }
 
-    /// Locks the passes for long writes. No other lock may be taken meanwhile.
-    pub(crate) fn uploads(&self) -> MutexGuard<'_, Uploads> {
-        self.uploads.lock()
+    /// Locks the passes for one kind of long requests. No other lock may be taken meanwhile.
+    pub(super) fn uploads(&self, kind: Kind) -> MutexGuard<'_, Uploads> {
+        match kind {
+            Kind::Read => self.long_reads.lock(),
+            Kind::Write => self.long_writes.lock(),
+        }
+    }
+
+    /// Gives the passes of slow senders to those who wait, and lets all go on that need none any more.
+    pub(crate) fn pass_over_slow(&self, now: Time) {
+        for kind in Kind::ALL {
+            let mut uploads = self.uploads(kind);
+            uploads.pass_over_slow(now);
+            uploads.wake_unless(|upload| self.received.needs_pass(kind, upload));
+        }
     }
 
     /// Returns the `bytes` of an answer if it must wait in line. Answers up to [`LARGE_OUTPUT`], or up
@@ -142,7 +169,7 @@ impl Backlog {
     /// Puts a connection in line whose answer takes so many bytes.
     pub fn wait(&self, id: ClientId, bytes: usize) {
         let mut line = self.line.lock();
-        line.push_back((id, bytes));
+        line.push((id, bytes), bytes.min(LAST));
         if !self.has_line.swap(true, Ordering::Relaxed) {
             self.line_has_formed.notify_one();
         }
@@ -164,7 +191,7 @@ impl Backlog {
             return None;
         }
         let mut line = self.line.lock();
-        let first = line.pop_front();
+        let first = line.pop();
         self.has_line.store(!line.is_empty(), Ordering::Relaxed);
         first
     }

@@ -11,6 +11,7 @@ mod frames;
 mod hearing;
 mod memory;
 mod pieces;
+mod pings;
 mod replies;
 mod serve;
 mod tls;
@@ -22,6 +23,7 @@ pub use tls::Protocol;
 use crate::clients::backlog::{Held, LARGE_OUTPUT};
 use crate::clients::intake::Intake;
 use crate::clients::shared::Shared;
+use crate::clients::uploads::Kind;
 use crate::load::Asker;
 use grevy_node::connection::CloseReason;
 use grevy_node::{ClientId, Connection, Time};
@@ -32,7 +34,7 @@ use std::fmt;
 use std::io::{self, Read as _};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::Interest;
@@ -56,6 +58,10 @@ pub struct Client {
     aborted: AtomicBool,
     /// When bytes last came, in µs on the server's clock. They may not have been handled yet.
     received: AtomicU64,
+    /// The size of the task's buffer, as [counted for all connections](crate::clients::received).
+    buffered: AtomicUsize,
+    /// When the task next looks for [pings], in µs on the server's clock.
+    next_look: AtomicU64,
     /// Whether the task is taking bytes from the socket, which do not count as progress yet.
     is_receiving: AtomicBool,
     /// Number of things that other threads have to do before more frames are handled; see
@@ -96,8 +102,10 @@ pub struct Wire {
     turn: u8,
     /// Whether its writes under way are from a turn that it has got in the intake's line.
     is_busy: bool,
-    /// When its next request, a long write, first needed a [pass](crate::clients::uploads).
-    upload_since: Option<Time>,
+    /// The kind of its next request, and when that first needed a [pass](crate::clients::uploads).
+    upload: Option<(Kind, Time)>,
+    /// Bytes of its logins, as [counted for all connections](crate::clients::logins).
+    pub(super) logins: usize,
     /// Bytes that are reserved for its next answer, which has waited for room.
     room: usize,
     /// Whether the task has frames to handle and waits for the connection to accept them.
@@ -111,12 +119,14 @@ pub struct Wire {
     /// When the client had last been heard, and how many bytes lay in the socket, at the latest
     /// call of [`Client::heard`].
     unreceived: (Time, usize),
-    /// Received bytes that the thread for long requests has left over.
+    /// Received bytes that wait for the thread for long requests, or that this thread has left over.
     #[expect(
         clippy::box_collection,
         reason = "the connection's task has the same box"
     )]
-    returned: Option<Box<Vec<u8>>>,
+    pub(super) handed: Option<Box<Vec<u8>>>,
+    /// The work of the request that is about to go to this thread.
+    long_work: u32,
     /// Whether the thread for long requests has received bytes, or will have them.
     pub is_away: bool,
     /// Whether the connection's task has ended.
@@ -136,14 +146,16 @@ impl Wire {
             has_place: false,
             turn: 0,
             is_busy: false,
-            upload_since: None,
+            upload: None,
+            logins: 0,
             room: 0,
             parked: false,
             is_incomplete: false,
             parting: None,
             is_never_idle: false,
             unreceived: (now, 0),
-            returned: None,
+            handed: None,
+            long_work: 0,
             is_away: false,
             is_over: false,
         }

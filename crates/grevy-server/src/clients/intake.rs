@@ -18,7 +18,7 @@ use grevy_node::{ClientId, Time};
 use grevy_proto::Zxid;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 /// Bytes under way from which on busy connections wait: 2 MiB of data, or 4,000 short writes. Seven servers that
@@ -43,6 +43,8 @@ pub struct Intake {
     /// Bytes by which the limit is below [`LIMIT`] at present.
     cut: AtomicUsize,
     room: Mutex<Room>,
+    /// When a write was last answered, in µs on the server's clock.
+    last_answer: AtomicU64,
     /// Connections that wait, each with the bytes of its next request and the time when it is due.
     line: Mutex<FairLine<(ClientId, usize, Time)>>,
     /// Length of the line.
@@ -72,11 +74,22 @@ impl Intake {
         }
     }
 
+    /// The multiple of the limit that a slow disk gets; 0 or 1 for a quick one.
+    pub(crate) fn slowness(&self) -> usize {
+        self.slowness.load(Ordering::Relaxed)
+    }
+
     /// Adapts the limit to the time that a write has taken. `used` returns the server's processor time so far.
     pub(crate) fn answered(&self, trip: Trip, used: impl FnOnce() -> Duration) {
+        self.last_answer.store(trip.answered.0, Ordering::Relaxed);
         let mut room = self.room.lock();
         room.note(trip, used);
         self.publish(&room);
+    }
+
+    /// The time at which a write of any client was last answered.
+    pub(super) fn last_answer(&self) -> Time {
+        Time(self.last_answer.load(Ordering::Relaxed))
     }
 
     fn publish(&self, room: &Room) {

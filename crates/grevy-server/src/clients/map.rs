@@ -48,6 +48,8 @@ pub struct ClientMap {
     /// When each client was last heard whose connection has ended, until the node knows of the end.
     /// Otherwise, its session could expire in between.
     ended: Mutex<HashMap<ClientId, Time>>,
+    /// The times at which tasks want to be woken. A timer in each task would double its memory.
+    alarms: Mutex<HashMap<ClientId, Time>>,
     per_address: RwLock<HashMap<IpAddr, Origin>>,
     /// Number of connections let in. The newest may not be in the map yet.
     present: AtomicUsize,
@@ -162,6 +164,19 @@ impl ClientMap {
         let map = self.map.read();
         for client in ids.iter().filter_map(|id| map.get(id)) {
             client.resume();
+        }
+    }
+
+    /// Has a connection's task woken soon after this time, instead of any time that was set before.
+    pub(super) fn wake_at(&self, id: ClientId, time: Time) {
+        self.alarms.lock().insert(id, time);
+    }
+
+    /// Wakes the tasks whose time has come.
+    pub(crate) fn wake_due(&self, now: Time) {
+        let due: Vec<_> = self.alarms.lock().extract_if(|_, at| *at <= now).collect();
+        for client in due.into_iter().filter_map(|(id, _)| self.get(id)) {
+            client.wake();
         }
     }
 

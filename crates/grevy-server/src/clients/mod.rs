@@ -7,14 +7,16 @@ mod busy;
 pub mod client;
 pub mod deadlines;
 pub mod dispatch;
-mod fair_line;
+pub(crate) mod fair_line;
 pub mod farewells;
 pub mod intake;
 pub mod left_flags;
 pub mod listener;
+mod logins;
 pub mod map;
 pub mod parting;
 pub mod port;
+mod received;
 pub mod refusals;
 mod room;
 mod rush;
@@ -45,8 +47,8 @@ pub trait Requests: Send + Sync {
     fn submit_patiently(&self, now: Now, client: ClientId, requests: Vec<Request<'_>>);
     /// A client that was away asks what it has missed.
     fn look_back(&self, ask: Ask);
-    /// Does work that takes long, on another thread. Long works are done one after another.
-    fn do_apart(&self, work: Box<dyn FnOnce() + Send>, is_write: bool);
+    /// Does work that takes long, on another thread. Long works are done one after another, and a smaller `size` goes first.
+    fn do_apart(&self, work: Box<dyn FnOnce() + Send>, is_write: bool, size: usize);
     /// A connection has ended. `heard`: when its client was last heard.
     fn client_closed(&self, client: ClientId, session: Option<SessionId>, heard: Time);
 }

@@ -9,6 +9,7 @@ use super::farewells::Farewells;
 use super::left_flags::LeftFlags;
 use super::map::ClientMap;
 use super::refusals::Refusals;
+use super::uploads::Kind;
 use super::{Answers, Requests, busy};
 use crate::audit::AuditLog;
 use crate::clock::Clock;
@@ -116,7 +117,7 @@ impl Shared {
     /// Number of connections whose next write waits in a line.
     pub(crate) fn writers_in_line(&self) -> usize {
         let intake = &self.clients.intake;
-        intake.waiting() + intake.throng.waiting() + self.backlog.uploads().waiting()
+        intake.waiting() + intake.throng.waiting() + self.backlog.uploads(Kind::Write).waiting()
     }
 
     /// Cleans up after a connection's task has ended.
@@ -131,7 +132,8 @@ impl Shared {
             client.leave_line(&mut wire);
             wire.held.output(&self.backlog, 0, 0);
             wire.held.shared(&self.backlog, 0);
-            if !wire.is_away {
+            self.backlog.logins.end(&mut wire.logins);
+            if wire.handed.take().is_some() || !wire.is_away {
                 wire.held.input(&self.backlog, 0);
             }
             if let Some(audit) = &self.audit {

@@ -1,7 +1,7 @@
 //! The rate at which busy writers go on while the ensemble [waits for a follower](grevy_node::Node::slows_writers).
 //!
 //! They are not stopped, because the follower may never come back. No connection is held back for long, because its
-//! pings wait behind its writes.
+//! pings may be too far behind its writes to be found.
 
 use grevy_node::Time;
 use std::collections::BTreeMap;

@@ -6,6 +6,8 @@
 //! A client that sends too slowly loses its pass to the next in line, and asks again when more bytes come. If it
 //! had made progress, it then goes first: its part takes up memory, and a busy network stops every sender at times.
 //! Senders that are steady but slow take turns, as long as their parts take up little memory.
+//!
+//! While [many requests wait](super::received), shorter writes need a pass, too. Long reads then follow the same rules.
 
 use super::backlog;
 use super::fair_line::FairLine;
@@ -28,7 +30,21 @@ const SHORT_PATIENCE: Duration = Duration::from_millis(30);
 /// Time after which even a steady sender gives way to those who wait.
 const TURN: Duration = Duration::from_secs(1);
 
-/// A long write that has begun to arrive.
+/// Each kind of request has passes of its own. Reads must not wait for a stalled disk, nor writes for slow readers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// A request that the connection answers itself.
+    Read,
+    /// A request for the node.
+    Write,
+}
+
+impl Kind {
+    /// Both kinds.
+    pub const ALL: [Self; 2] = [Self::Read, Self::Write];
+}
+
+/// A request that has begun to arrive.
 #[derive(Debug, Clone, Copy)]
 pub struct Upload {
     /// Bytes of the whole request.
@@ -170,6 +186,12 @@ impl Uploads {
             false
         });
         self.let_in(now);
+    }
+
+    /// Wakes the connections in line that no longer need a pass. They keep their places, because the need may return.
+    pub fn wake_unless(&self, needs_pass: impl Fn(Upload) -> bool) {
+        let free = self.waiting.values().filter(|(it, _)| !needs_pass(*it));
+        free.for_each(|(_, waker)| waker.wake_by_ref());
     }
 
     /// The time without progress after which a pass is lost, as things stand.

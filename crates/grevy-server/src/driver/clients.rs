@@ -32,9 +32,9 @@ impl Requests for Driver {
         self.pass_on(Message::Closed(client, session, heard));
     }
 
-    fn do_apart(&self, work: Work, is_write: bool) {
+    fn do_apart(&self, work: Work, is_write: bool, size: usize) {
         self.clients.intake.long_request(self.clock.time());
-        self.long_requests.push(work, is_write);
+        self.long_requests.push(work, is_write, size);
     }
 }
 

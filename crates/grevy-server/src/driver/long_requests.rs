@@ -1,6 +1,6 @@
 //! Requests that take long. A thread of its own handles them, one after another. So clients that send
 //! nothing else share this thread, whatever their number. With many processors, further threads help
-//! with the reads, but never more than half of the processors.
+//! with the reads, but never more than half of the processors. Smaller requests go ahead of larger ones.
 //!
 //! All writes are applied in one order, so a short one behind long ones has to wait. A very long write
 //! is therefore decided only when the one before it is applied, and also all that came meanwhile. In an
@@ -8,11 +8,11 @@
 //! A long read keeps writes from being applied. Its thread then rests for a moment, until these writes are through.
 
 use super::Driver;
+use crate::clients::fair_line::FairLine;
 use grevy_node::Node;
 use grevy_node::effort::VERY_LONG;
 use grevy_proto::Zxid;
 use parking_lot::{Condvar, Mutex};
-use std::collections::VecDeque;
 use std::io;
 use std::num::NonZero;
 use std::sync::{Arc, Weak};
@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 
 /// How often to look whether earlier writes are applied.
 const BEAT: Duration = Duration::from_millis(1);
-/// After this time, a long write is decided in any case: there may be no leader, or many such writes.
+/// After this time, the next long write is decided in any case, because there may be no leader.
 const PATIENCE: Duration = Duration::from_millis(500);
 /// Least time between two long writes while a follower lags behind. [`PATIENCE`] goes first.
 const SLOWED: Duration = Duration::from_millis(100);
@@ -50,9 +50,9 @@ struct Shared {
 
 #[derive(Default)]
 struct Queue {
-    reads: VecDeque<Work>,
+    reads: FairLine<Work>,
     /// Each with the time when it came.
-    writes: VecDeque<(Instant, Work)>,
+    writes: FairLine<(Instant, Work)>,
     /// Whether a write came last, so that a read comes next.
     has_written: bool,
     is_over: bool,
@@ -65,8 +65,8 @@ impl Queue {
         let is_write =
             may_write && !self.writes.is_empty() && (self.reads.is_empty() || !self.has_written);
         let work = match is_write {
-            true => self.writes.pop_front()?.1,
-            false => self.reads.pop_front()?,
+            true => self.writes.pop()?.1,
+            false => self.reads.pop()?,
         };
         self.has_written = is_write;
         Some((work, is_write))
@@ -90,12 +90,12 @@ impl LongRequests {
         thread.spawn(move || run(&shared, &driver)).map(drop)
     }
 
-    /// Adds a request.
-    pub fn push(&self, work: Work, is_write: bool) {
+    /// Adds a request. `size`: its work, in the same unit for all.
+    pub fn push(&self, work: Work, is_write: bool, size: usize) {
         let mut queue = self.0.queue.lock();
         match is_write {
-            true => queue.writes.push_back((Instant::now(), work)),
-            false => queue.reads.push_back(work),
+            true => queue.writes.push((Instant::now(), work), size),
+            false => queue.reads.push(work, size),
         }
         drop(queue);
         self.0.changed.notify_all();
@@ -119,7 +119,7 @@ fn help(shared: &Shared, driver: &Weak<Driver>) {
         if queue.is_over {
             return;
         }
-        let work = queue.reads.pop_front();
+        let work = queue.reads.pop();
         drop(queue);
         if let Some(work) = work {
             read(work, driver);
@@ -159,7 +159,7 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
         while queue.reads.is_empty() && queue.writes.is_empty() && !queue.is_over {
             shared.changed.wait(&mut queue);
         }
-        let since = queue.writes.front().map(|(since, _)| *since);
+        let since = queue.writes.iter().map(|(since, _)| *since).min();
         let is_over = queue.is_over;
         drop(queue);
         let Some(running) = driver.upgrade().filter(|_| !is_over) else {
@@ -231,13 +231,20 @@ struct Turn {
 }
 
 impl Turn {
+    /// The time at which the next write goes on without its turn. Each write of a long line waits anew: otherwise, all would
+    /// go on at once, and short writes wait for seconds. A disk of some `slowness` gets several for each sync.
+    fn deadline(&self, since: Instant, slowness: usize) -> Instant {
+        let gap = PATIENCE / slowness.max(1) as u32;
+        (since + PATIENCE).max(self.after.map_or(since, |after| after + gap))
+    }
+
     /// Whether all writes are applied that should come before the one that came at `since`.
     fn has_come(&mut self, driver: &Driver, since: Instant) -> bool {
-        if since.elapsed() > PATIENCE {
+        if Instant::now() > self.deadline(since, driver.clients.intake.slowness()) {
             return true;
         }
         let is_early = self.after.is_some_and(|after| after.elapsed() < SLOWED);
-        if is_early && driver.clients.intake.is_slowed() {
+        if is_early && since.elapsed() <= PATIENCE && driver.clients.intake.is_slowed() {
             return false;
         }
         let Some(node) = driver.node.try_lock_for(BEAT) else {
@@ -282,6 +289,20 @@ mod tests {
         let at = |ms| start + Duration::from_millis(ms);
         let found = steps.map(|(zxid, ms)| others.write_too(Zxid(zxid), at(ms)));
         assert_eq!(found, [false, false, true, true, false]);
+    }
+
+    #[test]
+    fn writes_that_have_waited_long_in_line_still_wait_for_their_turns() {
+        let since = Instant::now();
+        let at = |ms| since + Duration::from_millis(ms);
+        assert_eq!(Turn::default().deadline(since, 0), at(500));
+        let turn = Turn {
+            after: Some(at(3000)),
+            ..Turn::default()
+        };
+        assert_eq!(turn.deadline(since, 0), at(3500));
+        assert_eq!(turn.deadline(since, 10), at(3050));
+        assert_eq!(turn.deadline(at(3010), 10), at(3510));
     }
 
     #[test]

@@ -17,6 +17,7 @@ mod monitoring;
 mod moving;
 mod own_address;
 mod pace;
+mod pings;
 mod ports;
 mod purging;
 mod restore;

@@ -1,7 +1,7 @@
 //! Requests that take long. The worker hands them over to another thread, and serves its other
 //! connections meanwhile. The connection itself is served again afterwards.
 
-use super::cost::{answer_len, record};
+use super::cost::{DELETION, LISTED, answer_len, forecast, record};
 use super::frames::Most;
 use super::serve::State;
 use super::{Client, Sent, Serve};
@@ -14,13 +14,15 @@ use grevy_tree::Tree;
 use std::task::{Context, Poll};
 
 /// A request of many parts takes long from this length on, in bytes.
-pub(super) const LONG: usize = effort::LONG;
+const LONG: usize = effort::LONG;
 /// Requests about a session's ephemeral znodes, and deletions of subtrees, take long from this number of znodes on.
 const MANY_ZNODES: usize = 2_000;
 /// Reads take long from this expected length of the answer on, in bytes: a list of 50,000 children.
 const LONG_ANSWER: usize = 2_500_000;
 /// Reads that also look at what they do not tell take long from this expected length on.
 const LONG_SEARCH: usize = LONG_ANSWER / 4;
+/// Requests with this much work or more have the same place in line, so that none waits for many rounds of others.
+const LAST: usize = LISTED << 20;
 
 /// Whether handling a request takes so long that other clients might notice.
 #[inline]
@@ -54,6 +56,19 @@ pub(super) fn takes_long<W>(
     }
 }
 
+/// Estimates the work for a long request, in bytes of an answer. This decides its place in line.
+pub(super) fn work<W>(op: OpCode, frame: &[u8], conn: &Connection, view: View<'_, W>) -> u32 {
+    let unnamed = match op {
+        // The worker must not go through the parts of a long frame.
+        _ if frame.len() >= LONG => 0,
+        OpCode::Multi | OpCode::RemoveRecursive if conn.speaks() == SpokenDialect::Keeper => {
+            removed_below(op, frame, view.tree).saturating_mul(DELETION)
+        }
+        _ => forecast(op, frame, conn, view).answered,
+    };
+    (frame.len() * LISTED).max(unnamed).min(LAST) as u32
+}
+
 /// Counts the znodes that a write in the dialect would delete without naming them.
 fn removed_below(op: OpCode, frame: &[u8], tree: &Tree) -> usize {
     let record = record(frame);
@@ -67,16 +82,22 @@ impl Serve {
     /// Hands the received bytes over to the thread for long requests.
     pub(super) fn hand_over(&mut self, is_write: bool) {
         self.account();
+        self.count_received();
         let Some(bytes) = self.unhandled.take() else {
             return;
         };
         self.is_away = true;
-        self.client.wire().is_away = true;
+        let mut wire = self.client.wire();
+        wire.is_away = true;
+        wire.handed = Some(bytes);
+        let size = wire.long_work as usize;
+        drop(wire);
+        self.client.expect_look();
         self.client.pause();
         let client = self.client.clone();
         let since = client.shared.clock.time();
-        let work = Box::new(move || client.handle_apart(bytes, since));
-        self.client.shared.node.do_apart(work, is_write);
+        let work = Box::new(move || client.handle_apart(since));
+        self.client.shared.node.do_apart(work, is_write, size);
     }
 
     /// Has another thread answer a four-letter word.
@@ -94,7 +115,11 @@ impl Serve {
         }
         self.is_away = self.client.is_paused();
         if !self.is_away {
-            self.unhandled = self.client.wire().returned.take();
+            if let Some(mut bytes) = self.client.wire().handed.take() {
+                // A look for pings may have received more meanwhile.
+                bytes.extend(self.unhandled.iter().flat_map(|more| more.iter()));
+                self.unhandled = Some(bytes);
+            }
             self.account();
         }
         self.is_away
@@ -129,11 +154,8 @@ impl Client {
 
     /// Handles the first of the received requests, which has waited since `since`. Returns the rest to
     /// the connection's task.
-    #[expect(
-        clippy::box_collection,
-        reason = "the task has the same box, to be small"
-    )]
-    fn handle_apart(&self, mut bytes: Box<Vec<u8>>, since: Time) {
+    fn handle_apart(&self, since: Time) {
+        let mut bytes = self.wire().handed.take().unwrap_or_default();
         let asked = self.handle_frames(&bytes, since, Most::OneLong);
         let handled = asked.handled;
         self.pass_on(asked, self.shared.clock.time(), true);
@@ -144,7 +166,7 @@ impl Client {
             wire.is_incomplete = !bytes.is_empty();
             match wire.is_over {
                 true => wire.held.input(&self.shared.backlog, 0),
-                false => wire.returned = Some(bytes).filter(|bytes| !bytes.is_empty()),
+                false => wire.handed = Some(bytes).filter(|bytes| !bytes.is_empty()),
             }
             wire.is_over
         };

@@ -7,9 +7,9 @@ use grevy_node::{Connection, View, Watches, effort};
 use grevy_proto::{OpCode, Reader};
 
 /// Bytes of an answer that take as long as deciding the deletion of an ephemeral znode.
-const DELETION: usize = 2048;
+pub(super) const DELETION: usize = 2048;
 /// Bytes of an answer that take as long as one byte of a list of paths to watch, or of an access control list.
-const LISTED: usize = 32;
+pub(super) const LISTED: usize = 32;
 
 /// The expected length of the answer to a request, in bytes.
 pub(super) fn answer_len<W>(

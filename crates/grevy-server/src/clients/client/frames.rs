@@ -4,7 +4,7 @@ use super::cost::{self, answer_len, searches};
 use super::{Client, SLICE, Wire, apart, replies};
 use crate::clients::busy::Handled;
 use crate::clients::shared::Shared;
-use crate::clients::uploads::{self, Upload};
+use crate::clients::uploads::{Kind, Upload};
 use crate::stats::Batch;
 use crate::watch_lock::WatchLock;
 use bytes::Buf as _;
@@ -217,6 +217,9 @@ impl<'b> Frames<'_, 'b> {
             self.asked.hidden += op.map_or(0, searched);
             let answered = self.wire.conn.buffer().len();
             let goes_on = self.handle(frame) && !self.is_apart();
+            if matches!(op, Some(OpCode::Auth | OpCode::Sasl)) {
+                self.client.count_logins(self.wire);
+            }
             let is_enough = self.most == Most::Few && self.asked.requests.len() >= FEW_WRITES;
             if !goes_on || is_enough || shared.backlog.is_short() && self.wire.has_large_output() {
                 break;
@@ -288,10 +291,7 @@ impl<'b> Frames<'_, 'b> {
         if !is_write && self.wire.conn.wait_for_answers() {
             return Some(Next::Later);
         }
-        // Large requests that queue take up memory. While that is short, workers handle them.
-        if frame.len() >= apart::LONG && client.shared.backlog.is_short() {
-            return None;
-        }
+        self.wire.long_work = apart::work(op, frame, &self.wire.conn, self.view);
         if !is_write {
             let Some(confirmation) = self.wire.conn.confirm_ahead(frame, self.view) else {
                 return Some(Next::LongRead);
@@ -474,7 +474,7 @@ pub(super) fn has_whole_frame(bytes: &[u8]) -> bool {
 }
 
 /// The frames at the start of `bytes` that are whole and within `limit`.
-fn whole_frames(mut bytes: &[u8], limit: usize) -> impl Iterator<Item = &[u8]> {
+pub(super) fn whole_frames(mut bytes: &[u8], limit: usize) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let frame = first_frame(bytes, limit).ok()??;
         bytes = &bytes[PREFIX + frame.len()..];
@@ -482,14 +482,16 @@ fn whole_frames(mut bytes: &[u8], limit: usize) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// The first frame, if that is a long request for the node of which a part is missing.
-pub(super) fn long_write(bytes: &[u8]) -> Option<Upload> {
+/// The first frame, if its header is there and a part of the rest is missing.
+pub(super) fn unfinished(bytes: &[u8]) -> Option<(Kind, Upload)> {
     let (prefix, frame) = bytes.split_first_chunk()?;
     let len = PREFIX + usize::try_from(i32::from_be_bytes(*prefix)).ok()?;
     let received = bytes.len();
-    let is_long = len >= uploads::LONG && received < len;
-    let is_write = OpCode::from_wire(operation(frame)).is_some_and(is_submitted);
-    (is_long && is_write).then_some(Upload { len, received })
+    let kind = match OpCode::from_wire(operation(frame.get(..HEADER)?)) {
+        Some(op) if is_submitted(op) => Kind::Write,
+        _ => Kind::Read,
+    };
+    (received < len).then_some((kind, Upload { len, received }))
 }
 
 /// The wire value of a request's operation; 0 if the frame is too short to have one.

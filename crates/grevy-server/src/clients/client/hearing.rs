@@ -1,6 +1,6 @@
 //! Finds signs of life of a client whose requests the server has not handled yet.
 //!
-//! Pings wait behind the client's other requests. New bytes in the socket therefore count as well. A full socket
+//! Pings may wait behind the client's other requests. New bytes in the socket therefore count as well. A full socket
 //! takes no pings at all. Its client counts as alive, unless the socket is full because the client does not read.
 
 use super::{Client, Wire};

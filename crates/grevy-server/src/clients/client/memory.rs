@@ -77,7 +77,7 @@ impl Client {
         }
         // Begins first, because it may end at any moment.
         self.is_in_line.store(true, Ordering::Relaxed);
-        let since = wire.upload_since;
+        let since = wire.upload.map(|(_, since)| since);
         let due = since.unwrap_or_else(|| self.shared.clock.time())
             + trickle::patience(wire.conn.timeout());
         let waits = intake.wait_until(self.id, bytes, due);
@@ -202,6 +202,14 @@ impl Client {
             wire.sent = 0;
             self.hold_output(wire, 0);
             self.abort();
+        }
+    }
+
+    /// Counts the memory of the connection's logins after a new one. Closes the connection if these have no room.
+    pub(super) fn count_logins(&self, wire: &mut Wire) {
+        let logins = &self.shared.backlog.logins;
+        if !logins.count(&mut wire.logins, wire.conn.ids()) {
+            wire.conn.close_for_ids();
         }
     }
 

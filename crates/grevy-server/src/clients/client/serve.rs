@@ -1,12 +1,12 @@
 //! The task of a connection: receives bytes, has frames handled, and sends replies.
 
-use super::frames::{CONNECT_LIMIT, Most, Next, has_whole_frame, long_write, takes_frames};
-use super::{Client, Protocol, Sent, Wire, replies};
+use super::frames::{CONNECT_LIMIT, Most, Next, has_whole_frame, takes_frames, unfinished};
+use super::{Client, Protocol, Sent, Wire, pings, replies};
 use crate::clients::busy::{Busyness, Handled, REST, TRIAL};
-use crate::clients::rush;
 use crate::clients::shared::Shared;
 use crate::clients::word::{Parsed, Word};
 use crate::clients::workers::Accepted;
+use crate::clients::{rush, uploads};
 use crate::clock::Clock;
 use crate::peers::quorum::outbox;
 use crate::stranger::{self, Stranger};
@@ -19,7 +19,7 @@ use std::future::Future;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -74,7 +74,7 @@ pub(super) enum State {
 
 /// The work that is left after sending.
 #[derive(Debug, Clone, Copy, Default)]
-struct Left {
+pub(super) struct Left {
     /// Whether events wait for room in the socket. The task is woken when there is some.
     events: bool,
     /// Whether reads have waited for the output to be sent.
@@ -117,6 +117,8 @@ impl Serve {
             waits_for_room: AtomicBool::new(false),
             awaits_turn: AtomicBool::new(false),
             received: AtomicU64::new(now.time.0),
+            buffered: AtomicUsize::new(0),
+            next_look: AtomicU64::new(pings::NO_LOOK),
             is_receiving: AtomicBool::new(false),
             worker,
             protocol,
@@ -148,6 +150,7 @@ impl Serve {
             .store(turn.is_pending(), Ordering::Relaxed);
         let before = ready!(turn);
         let served = self.poll_serve(cx);
+        self.count_received();
         self.busyness.end_turn(before);
         served
     }
@@ -166,7 +169,9 @@ impl Serve {
             }
             if self.is_still_away() {
                 self.send_away(cx);
-                return Poll::Pending;
+                // An error comes again when the bytes are back.
+                let _ = ready!(self.poll_pings(cx));
+                continue;
             }
             let left = match self.state {
                 State::Draining => Left::default(),
@@ -193,7 +198,8 @@ impl Serve {
             let has_frames = self.unhandled.is_some();
             let handles = has_frames && self.is_receptive();
             if has_frames && !handles && self.state != State::Draining {
-                return Poll::Pending;
+                ready!(self.poll_pings(cx))?;
+                continue;
             }
             if handles && let Some(mut bytes) = self.unhandled.take() {
                 let now = self.client.shared.clock.time();
@@ -228,7 +234,8 @@ impl Serve {
                 }
             }
             if self.state != State::Draining && !self.is_receptive() {
-                return Poll::Pending;
+                ready!(self.poll_pings(cx))?;
+                continue;
             }
             // Another thread has just let a request go on, which must not be lost at the end of the stream.
             if self
@@ -248,6 +255,9 @@ impl Serve {
             self.client.is_receiving.store(true, Ordering::Release);
             let received = self.poll_receive(cx, left);
             self.client.is_receiving.store(false, Ordering::Release);
+            if received.is_pending() && self.unhandled.is_none() {
+                self.client.end_looks();
+            }
             ready!(received)?;
             if turn.is_over(&self.client.shared.clock) {
                 return give_way(cx);
@@ -258,6 +268,10 @@ impl Serve {
     /// Counts the memory of received bytes that cannot be handled yet. A request that the server holds
     /// back does not count: its client must not be cut off for that.
     pub(super) fn account(&self) {
+        // Bytes keep their count until they are back from the thread for long requests.
+        if self.is_away {
+            return;
+        }
         let unhandled = self.unhandled.as_ref();
         let unhandled = unhandled.filter(|_| !self.client.is_held_back());
         let bytes = unhandled.map_or(0, |bytes| bytes.capacity());
@@ -342,6 +356,7 @@ impl Serve {
         match reason {
             CloseReason::AuthFailed
             | CloseReason::TooManyIds
+            | CloseReason::NoRoomForIds
             | CloseReason::AuthRequired
             | CloseReason::SaslFailed(_) => shared.auth_failures.add(1),
             CloseReason::WrongEnsemble => shared.metrics.ensemble_auth_failures.add(1),
@@ -373,7 +388,11 @@ impl Serve {
     }
 
     /// Receives once, and handles what came. The end of the stream waits until no events are `left`.
-    fn poll_receive(&mut self, cx: &mut Context<'_>, left: Left) -> Poll<io::Result<()>> {
+    pub(super) fn poll_receive(
+        &mut self,
+        cx: &mut Context<'_>,
+        left: Left,
+    ) -> Poll<io::Result<()>> {
         if self.state == State::Fresh
             && self.client.has_handshake_to_do()
             && !self.busyness.may_shake_hands()
@@ -383,7 +402,7 @@ impl Serve {
         READ.with_borrow_mut(|buffer| {
             let buffer = match self.busyness.is_on_trial() {
                 true => &mut buffer[..TRIAL],
-                false => buffer,
+                false => &mut buffer[..READ_BUFFER.min(self.most_to_receive())],
             };
             let received = ready!(self.client.poll_receive(cx, buffer))?;
             self.busyness.transferred(received);
@@ -538,9 +557,10 @@ impl Future for Serve {
     }
 }
 
-/// Appends received bytes. The buffer doubles as usual, but hardly beyond the end of a long write.
+/// Appends received bytes. The buffer doubles as usual, but hardly beyond the end of a long request.
 fn append(unhandled: &mut Vec<u8>, bytes: &[u8]) {
-    if let Some(upload) = long_write(unhandled)
+    if let Some((_, upload)) = unfinished(unhandled)
+        && upload.len >= uploads::LONG
         && unhandled.len() + bytes.len() > unhandled.capacity()
         && unhandled.capacity() * 2 > upload.len
     {
@@ -579,6 +599,7 @@ fn give_way<T>(cx: &mut Context<'_>) -> Poll<T> {
 
 impl Drop for Serve {
     fn drop(&mut self) {
+        self.client.count_buffer(0);
         self.client.shared.client_ended(&self.client);
     }
 }

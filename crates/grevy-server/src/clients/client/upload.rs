@@ -1,23 +1,57 @@
-//! A connection's part in the limit on [long writes that are being received](crate::clients::uploads).
+//! A connection's part in the limits on [received requests](crate::clients::received), and on
+//! [long ones that are being received](crate::clients::uploads).
 
-use super::frames::long_write;
+use super::frames::unfinished;
 use super::{Client, Serve, Wire};
+use crate::clients::uploads::{Kind, Upload};
 use grevy_node::Time;
 use std::io;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 
 impl Serve {
+    /// Counts the buffer of the unhandled bytes among those of all connections.
+    #[inline]
+    pub(super) fn count_received(&self) {
+        // A buffer keeps its count while the thread for long requests has it.
+        if !self.is_away {
+            let buffer = self.unhandled.as_ref();
+            self.client
+                .count_buffer(buffer.map_or(0, |it| it.capacity()));
+        }
+    }
+
+    /// The most bytes that may be received at once.
+    #[inline]
+    pub(super) fn most_to_receive(&self) -> usize {
+        let missing = || self.unfinished().map_or(0, |(_, it)| it.len - it.received);
+        self.client.shared.backlog.received.most(missing)
+    }
+
+    fn unfinished(&self) -> Option<(Kind, Upload)> {
+        unfinished(self.unhandled.as_ref()?)
+    }
+
     /// Waits until more bytes may be received. A connection asks for a pass only once bytes have come.
     pub(super) fn poll_pass(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Some(upload) = self.unhandled.as_ref().and_then(|bytes| long_write(bytes)) else {
+        let client = &*self.client;
+        let backlog = &client.shared.backlog;
+        let needs_pass = |&(kind, upload): &_| backlog.received.needs_pass(kind, upload);
+        let Some((kind, upload)) = self.unfinished().filter(needs_pass) else {
             return Poll::Ready(Ok(()));
         };
-        let client = &*self.client;
+        // A read must hold no pass while it waits for its client's writes. The next turn parks the connection.
+        if kind == Kind::Read && client.wire().conn.wait_for_answers() {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
         ready!(client.socket.poll_read_ready(cx))?;
         let now = client.shared.clock.time();
-        client.wire().upload_since.get_or_insert(now);
-        let backlog = &client.shared.backlog;
-        if backlog.uploads().ask(client.id, upload, cx.waker(), now) {
+        client.wire().upload.get_or_insert((kind, now));
+        if backlog
+            .uploads(kind)
+            .ask(client.id, upload, cx.waker(), now)
+        {
             return Poll::Ready(Ok(()));
         }
         backlog.ask_for_care();
@@ -29,19 +63,32 @@ impl Serve {
 }
 
 impl Client {
+    /// Notes the size of the task's buffer, in bytes. Only the task calls this.
+    #[inline]
+    pub(super) fn count_buffer(&self, size: usize) {
+        let before = self.buffered.load(Ordering::Relaxed);
+        if size != before {
+            self.buffered.store(size, Ordering::Relaxed);
+            self.shared.backlog.received.resize(before, size);
+        }
+    }
+
     /// Notes that the connection holds so many bytes that it cannot handle yet.
     pub(super) fn note_upload(&self, wire: &Wire, bytes: usize, now: Time) {
-        if wire.upload_since.is_some() {
-            self.shared.backlog.uploads().received(self.id, bytes, now);
+        if let Some((kind, _)) = wire.upload {
+            self.shared
+                .backlog
+                .uploads(kind)
+                .received(self.id, bytes, now);
         }
     }
 
     /// Gives up the connection's pass, or its place in the line for one.
     #[inline]
     pub(super) fn end_upload(&self, wire: &mut Wire) {
-        if wire.upload_since.take().is_some() {
+        if let Some((kind, _)) = wire.upload.take() {
             let now = self.shared.clock.time();
-            self.shared.backlog.uploads().end(self.id, now);
+            self.shared.backlog.uploads(kind).end(self.id, now);
         }
     }
 }
