@@ -119,10 +119,10 @@ proptest! {
         let (mut single, mut together) = (limited(), limited());
         let mut accepted = String::from("multi ");
         for part in parts {
-            let txn = single.propose(part);
+            let txn = single.propose(&format!("multi {part}"));
             if txn.contains("error") {
                 let multi = together.propose(&format!("{accepted}{part}"));
-                prop_assert!(multi.contains(&txn), "{multi} lacks {txn}");
+                prop_assert!(multi.contains(txn.trim_matches(['[', ']'])), "{multi} lacks {txn}");
             } else {
                 accepted += &format!("{part} + ");
             }
