@@ -120,6 +120,9 @@ struct Options {
     /// Number of neighbours in `beside` that send at the same time.
     #[arg(long, default_value_t = 3)]
     at_once: usize,
+    /// Adds three of each neighbour whose name contains this text to every line of `beside`.
+    #[arg(long)]
+    also: Vec<String>,
     /// Writes per second in `million-set`, `million-snapshot`, `ens-rate` and `ens-joining`.
     #[arg(long, default_value_t = 5_000)]
     rate: u64,
@@ -264,6 +267,7 @@ fn measure(options: &Options, rows: &Rows, mut kinds: Vec<Kind>) -> Result<ExitC
         watchers: options.watchers,
         neighbours: options.neighbour.clone(),
         at_once: options.at_once,
+        also: options.also.clone(),
         rate: options.rate.max(1),
         wait_idle: Duration::from_secs_f64(options.wait_idle),
         attempts: options.attempts.max(1),

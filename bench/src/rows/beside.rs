@@ -9,6 +9,7 @@ use crate::load::{Mix, Work, closed, keys};
 use crate::report::Figure;
 use crate::server::{Ensemble, Kind, Target};
 use std::collections::BTreeSet;
+use std::iter::zip;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -131,6 +132,10 @@ fn measure_all(
     places: &Places,
 ) -> Result<()> {
     let chosen = Neighbour::chosen(kind, &bench.settings.neighbours);
+    let also = match bench.settings.also.as_slice() {
+        [] => Vec::new(),
+        parts => Neighbour::chosen(kind, parts),
+    };
     let mut client = Client::connect(places.ordinary.address, PATIENCE)?;
     let sizes = Crowd::ALL.map(|crowd| crowd.size);
     for size in sizes.into_iter().chain([LARGEST]).collect::<BTreeSet<_>>() {
@@ -141,7 +146,9 @@ fn measure_all(
     // The first measurement only warms the server up.
     let mut is_warm = false;
     for neighbour in [Neighbour::None; 2].into_iter().chain(chosen) {
-        let latencies = beside(bench, places, neighbour)?;
+        let mut neighbours = vec![neighbour; bench.settings.at_once];
+        neighbours.extend(also.iter().flat_map(|&further| [further; PLACES]));
+        let latencies = beside(bench, places, &neighbours)?;
         if !std::mem::replace(&mut is_warm, true) {
             continue;
         }
@@ -156,8 +163,8 @@ fn measure_all(
     Ok(())
 }
 
-/// Measures ordinary clients beside `neighbour`. Returns the p99 of their gets and sets in ms.
-fn beside(bench: &Bench<'_>, places: &Places, neighbour: Neighbour) -> Result<[f64; 2]> {
+/// Measures ordinary clients beside `neighbours`. Returns the p99 of their gets and sets in ms.
+fn beside(bench: &Bench<'_>, places: &Places, neighbours: &[Neighbour]) -> Result<[f64; 2]> {
     let stream = |mix, rate, connections| Stream {
         work: Work::new(mix, KEYS, ""),
         rate,
@@ -168,9 +175,9 @@ fn beside(bench: &Bench<'_>, places: &Places, neighbour: Neighbour) -> Result<[f
     let ran = std::thread::scope(|scope| {
         let stop = &stop;
         let servers = places.neighbours.into_iter().cycle();
-        let neighbours: Vec<_> = (0..bench.settings.at_once)
-            .zip(servers)
-            .map(|(number, server)| scope.spawn(move || neighbour.disturb(number, server, stop)))
+        let neighbours: Vec<_> = zip(neighbours, servers)
+            .enumerate()
+            .map(|(number, (it, server))| scope.spawn(move || it.disturb(number, server, stop)))
             .collect();
         let warm = clock::now() + SECOND;
         let end = warm + bench.settings.measure.as_nanos() as u64;

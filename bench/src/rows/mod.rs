@@ -77,6 +77,8 @@ pub struct Settings {
     pub neighbours: Vec<String>,
     /// Number of neighbours that send at the same time.
     pub at_once: usize,
+    /// Parts of the names of further neighbours, which send in every line of `beside`.
+    pub also: Vec<String>,
     /// Writes per second in `million-set`.
     pub rate: u64,
     /// Longest wait before each measurement until other processes are idle.
