@@ -236,7 +236,7 @@ impl Node {
                     let before = Sizes::of(access.tree());
                     let finding = self.apply(now, committed, access, watches, clients);
                     let lists = access.tree().return_lists();
-                    self.turns.applied(now.time, &entry);
+                    self.crowd_by_entry(now.time, &entry);
                     if is_member {
                         self.pace.count(now.time, &header, &entry);
                     }

@@ -33,6 +33,9 @@ pub trait Clients {
     /// Sends the connection's output now, because the rest of the node's call takes long. Also makes the
     /// connection go on if it accepts frames again.
     fn hurry(&self, _client: ClientId) {}
+
+    /// Lets connections come and go, because the node needs none of them for a while.
+    fn release(&self) {}
 }
 
 impl Clients for RefCell<BTreeMap<ClientId, Connection>> {

@@ -137,6 +137,8 @@ pub struct Node {
     pub(crate) read_only: ReadOnly,
     pub(crate) forwarding: Forwarding,
     pub(crate) turns: Turns,
+    /// The effort of long writes under way from which on this leader gives no turn.
+    pub(crate) room_for_long_writes: usize,
     pub(crate) pace: Pace,
     pub(crate) slow_watchers: SlowWatchers,
     /// The events that several connections still have to send.
@@ -278,6 +280,7 @@ impl Node {
             read_only: ReadOnly::new(config.tick, now.time),
             forwarding: Forwarding::default(),
             turns: Turns::default(),
+            room_for_long_writes: effort::VERY_LONG,
             pace: Pace::default(),
             slow_watchers: SlowWatchers::default(),
             shared_events: Pool::default(),

@@ -490,6 +490,7 @@ impl Node {
         let unheard = self
             .clock
             .unheard(now.time, AT_ONCE, clients, &self.reports);
+        clients.release();
         // Events delay the end of a session by a tick at most.
         let oldest = self.clock.next_deadline();
         let is_late = oldest.is_some_and(|deadline| now.time > deadline + self.config.tick);

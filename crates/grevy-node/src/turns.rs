@@ -55,23 +55,6 @@ enum Server {
 }
 
 impl Turns {
-    /// Notes a transaction that is applied.
-    pub fn applied(&mut self, now: Time, entry: &[u8]) {
-        if effort::of_long_entry(entry) >= VERY_LONG {
-            self.crowded_until = now + CROWDED;
-        }
-    }
-
-    /// Notes a write that goes to the leader. Only the leader knows for sure how long it is, and whether it is
-    /// over if its client hangs up.
-    pub fn forwarded(&mut self, now: Time, tree: &Tree, request: &Request<'_>) {
-        if effort::of_record(request.op, &request.record) >= VERY_LONG
-            || effort::of_unnamed(request, tree) >= LONG
-        {
-            self.crowded_until = now + CROWDED;
-        }
-    }
-
     /// Handles the leader's answer. Earlier versions give no turns, and answer at once that the session is unknown.
     pub fn answered(&mut self) {
         if self.own == Own::Asked {
@@ -86,6 +69,47 @@ impl Turns {
 }
 
 impl Node {
+    /// Sets the effort of long writes under way from which on no further one begins: [`VERY_LONG`] or more. A slow disk
+    /// needs several writes for each sync.
+    pub fn set_room_for_long_writes(&mut self, effort: usize) {
+        self.room_for_long_writes = effort.max(VERY_LONG);
+    }
+
+    /// The number of turns that may pass until this server has had its own; 1 if it has asked for none.
+    pub fn turns_in_round(&self) -> usize {
+        match self.turns.own {
+            Own::Unasked => 1,
+            Own::Asked | Own::Granted => self.servers(),
+        }
+    }
+
+    /// The number of servers in the ensemble, with observers.
+    pub fn servers(&self) -> usize {
+        self.peer.members().committed().members.len().max(1)
+    }
+
+    /// Whether a write has so much effort that the servers must not all begin such a one at the same moment.
+    fn needs_turns(&self, effort: usize) -> bool {
+        effort >= VERY_LONG || effort >= LONG && effort * self.servers() >= 2 * VERY_LONG
+    }
+
+    /// Has the servers take turns if a transaction that is applied calls for that.
+    pub(crate) fn crowd_by_entry(&mut self, now: Time, entry: &[u8]) {
+        if self.needs_turns(effort::of_long_entry(entry)) {
+            self.turns.crowded_until = now + CROWDED;
+        }
+    }
+
+    /// Does the same for a write that goes to the leader. Only the leader knows for sure how long the write is, and
+    /// whether it is over if its client hangs up.
+    pub(crate) fn crowd_by_request(&mut self, now: Time, tree: &Tree, request: &Request<'_>) {
+        if self.needs_turns(effort::of_record(request.op, &request.record))
+            || effort::of_unnamed(request, tree) >= LONG
+        {
+            self.turns.crowded_until = now + CROWDED;
+        }
+    }
+
     /// Returns whether this server may begin a long write as far as other servers are concerned. Asks the leader
     /// if needed. Call [`Node::end_turn`] when the node has the write, or when waiting has taken too long.
     pub fn take_turn(&mut self, now: Now, tree: &Tree) -> bool {
@@ -133,7 +157,7 @@ impl Node {
         self.give_turn(now, tree);
     }
 
-    /// Gives the next server its turn, if the last one is over and no very long write is under way.
+    /// Gives the next server its turn, if the last one is over and long writes have room.
     pub(crate) fn give_turn(&mut self, now: Now, tree: &Tree) {
         let is_there = |server: &Server| match server {
             Server::Leader => true,
@@ -143,7 +167,7 @@ impl Node {
         let holds =
             |(server, since): (Server, Time)| is_there(&server) && now.time - since < LONGEST;
         if self.turns.holder.is_some_and(holds)
-            || self.long_writes() + self.long_ends(tree) >= VERY_LONG
+            || self.long_writes() + self.long_ends(tree) >= self.room_for_long_writes
         {
             return;
         }

@@ -67,7 +67,7 @@ impl Node {
         match self.decides_writes() {
             true => self.submit_here(now, tree, client, &request),
             false => {
-                self.turns.forwarded(now.time, tree, &request);
+                self.crowd_by_request(now.time, tree, &request);
                 self.forward(tree, client, request);
             }
         }

@@ -5,10 +5,16 @@
 //! stays the same, so no privilege is needed. On two busy cores, this takes about 30 % off the p99 of gets beside
 //! large requests.
 
+use std::cell::Cell;
 use std::sync::LazyLock;
 
 /// The environment variable that decides, with `true` or `false`.
 const CHOICE: &str = "GREVY_SHORT_SLICES";
+
+thread_local! {
+    /// Whether the system has given this thread short slices.
+    static IS_SHORT: Cell<bool> = const { Cell::new(false) };
+}
 
 /// Gives the calling thread short time slices, if the system allows that.
 pub fn shorten() {
@@ -19,7 +25,15 @@ pub fn shorten() {
     });
     if *IS_WANTED {
         #[cfg(target_os = "linux")]
-        linux::shorten();
+        IS_SHORT.set(linux::shorten());
+    }
+}
+
+/// Offers the processor to other threads, if the calling thread has short slices. With usual ones, each offer
+/// would lose it milliseconds beside a busy program.
+pub fn give_way() {
+    if IS_SHORT.get() {
+        std::thread::yield_now();
     }
 }
 
@@ -61,11 +75,12 @@ mod linux {
         (code == 0).then_some(found)
     }
 
-    /// Keeps the priority that the operator has chosen, and leaves other policies than the usual one alone.
-    pub fn shorten() {
+    /// Keeps the priority that the operator has chosen, and leaves other policies than the usual one alone. Returns
+    /// whether the slices are short now.
+    pub fn shorten() -> bool {
         let is_usual = |it: &sched_attr| it.sched_policy == libc::SCHED_OTHER as u32;
         let Some(mut wanted) = attributes().filter(is_usual) else {
-            return;
+            return false;
         };
         wanted.sched_runtime = SLICE;
         // Threads that this one starts do long work, and get usual slices. The flag would also take away a high priority.
@@ -74,6 +89,7 @@ mod linux {
         }
         // SAFETY: the call reads the structure, whose size the system has filled in. A refusal changes nothing.
         unsafe { syscall(SYS_sched_setattr, THIS_THREAD, &raw const wanted, NO_FLAGS) };
+        attributes().is_some_and(|it| it.sched_runtime == SLICE)
     }
 }
 

@@ -1,9 +1,12 @@
 //! The tree, behind a lock.
+//!
+//! Readers queue behind a writer that waits for the lock. Writers therefore wait for long readers at a gate before
+//! the lock, which short readers do not pass through. The gate also keeps long readers out of the pauses in applying.
 
 use grevy_node::{ClientId, Exclusive};
 use grevy_tree::Tree;
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// Number of slices in a row for which readers have waited, from which on more readers are likely behind them.
@@ -16,8 +19,8 @@ pub struct TreeLock {
     tree: RwLock<Tree>,
     /// Locked while others may see a half applied tree.
     half: Mutex<()>,
-    /// How many hold the lock for long to read.
-    long_readers: AtomicUsize,
+    /// Shared by long readers, and exclusive for a writer. Locked before the tree.
+    gate: RwLock<()>,
     /// Whether a short reader has had to wait since the last pause in applying.
     has_waited: AtomicBool,
     /// Connections with a request that needs a whole tree.
@@ -30,7 +33,7 @@ impl TreeLock {
         Self {
             tree: RwLock::new(tree),
             half: Mutex::default(),
-            long_readers: AtomicUsize::new(0),
+            gate: RwLock::default(),
             has_waited: AtomicBool::new(false),
             waiting: Mutex::default(),
         }
@@ -51,14 +54,8 @@ impl TreeLock {
     /// Locks the tree to change it without a transaction, or to write a part of a snapshot. Waits until
     /// no transaction is half applied.
     pub fn write(&self) -> RwLockWriteGuard<'_, Tree> {
-        loop {
-            let tree = self.tree.write();
-            if !tree.is_half_applied() {
-                return tree;
-            }
-            drop(tree);
-            drop(self.half.lock());
-        }
+        let _gate = self.gate.write();
+        self.tree.write()
     }
 
     /// Locks the tree for reading, for a short time only. It may [be half
@@ -68,11 +65,7 @@ impl TreeLock {
             return tree;
         }
         self.has_waited.store(true, Ordering::Relaxed);
-        match self.long_readers.load(Ordering::Relaxed) {
-            0 => self.tree.read(),
-            // Writers have to wait for the long reader anyway.
-            _ => self.tree.read_recursive(),
-        }
+        self.tree.read()
     }
 
     /// Like [`TreeLock::glance`]; `None` if that would have to wait.
@@ -80,16 +73,17 @@ impl TreeLock {
         self.tree.try_read()
     }
 
-    /// Like [`TreeLock::read`], for a caller who may [keep](TreeLock::keep_long) the tree for long.
+    /// Like [`TreeLock::read`], for a caller who may keep the tree for long. Short readers go on meanwhile, also
+    /// while a writer waits.
     pub fn read_long(&self) -> (RwLockReadGuard<'_, Tree>, LongRead<'_>) {
-        (self.read(), self.keep_long())
+        let _gate = Some(self.gate.read());
+        (self.tree.read(), LongRead { _gate })
     }
 
-    /// Notes that the caller, who has the tree locked for reading, keeps it for long. Until the
-    /// result is dropped, short readers do not queue behind those who wait to write.
+    /// Turns the caller's read into a [long one](TreeLock::read_long), unless a writer is past the gate already.
     pub fn keep_long(&self) -> LongRead<'_> {
-        self.long_readers.fetch_add(1, Ordering::Relaxed);
-        LongRead(&self.long_readers)
+        let _gate = self.gate.try_read_recursive();
+        LongRead { _gate }
     }
 
     /// Notes that a connection needs a whole tree. The caller has a [half
@@ -101,6 +95,7 @@ impl TreeLock {
     /// Locks the tree to apply transactions.
     pub fn apply(&self) -> Applying<'_> {
         Applying {
+            _gate: self.gate.write(),
             tree: self.tree.write(),
             half: None,
             waited_for: 0,
@@ -114,6 +109,7 @@ pub struct Applying<'a> {
     // Unlocked first, so that whoever waits for the other lock finds a whole tree.
     tree: RwLockWriteGuard<'a, Tree>,
     half: Option<MutexGuard<'a, ()>>,
+    _gate: RwLockWriteGuard<'a, ()>,
     /// Number of slices in a row for which a short reader has waited.
     waited_for: u32,
     lock: &'a TreeLock,
@@ -158,10 +154,45 @@ impl Exclusive for Applying<'_> {
 }
 
 /// The time for which somebody reads for long.
-pub struct LongRead<'a>(&'a AtomicUsize);
+pub struct LongRead<'a> {
+    _gate: Option<RwLockReadGuard<'a, ()>>,
+}
 
-impl Drop for LongRead<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use grevy_tree::TreeConfig;
+
+    fn lock() -> TreeLock {
+        TreeLock::new(Tree::new(TreeConfig {
+            hash_seed: 1,
+            extended_types: false,
+            emulate_353_ttl: false,
+            digest: false,
+        }))
+    }
+
+    #[test]
+    fn short_readers_pass_a_writer_that_waits_for_a_long_reader() {
+        let writers: [fn(&TreeLock); 2] = [|lock| drop(lock.apply()), |lock| drop(lock.write())];
+        for write in writers {
+            let lock = lock();
+            std::thread::scope(|scope| {
+                let _long = lock.read_long();
+                scope.spawn(|| write(&lock));
+                while !lock.gate.is_locked_exclusive() && !lock.tree.is_locked_exclusive() {
+                    std::thread::yield_now();
+                }
+                assert!(lock.try_glance().is_some());
+            });
+        }
+    }
+
+    #[test]
+    fn a_pause_in_applying_lets_in_short_readers_only() {
+        let lock = lock();
+        let look = || (lock.try_glance().is_some(), lock.gate.try_read().is_some());
+        assert_eq!(lock.apply().apart(look), (true, false));
+        assert_eq!(look(), (true, true));
     }
 }

@@ -4,6 +4,8 @@
 //! its old state is written first. In both cases its ancestors are written before it, because the
 //! Java server wants parents before their children. Znodes created meanwhile are left out.
 //!
+//! Slices of znodes need only shared access to the tree, so snapshots and reads do not wait for each other.
+//!
 //! This module writes a snapshot's body: sessions, access control lists, znodes. The file around it
 //! is written elsewhere.
 
@@ -11,8 +13,10 @@ use crate::acl_table::{self, AclTable};
 use crate::arena::{Arena, NO_PARENT};
 use crate::tree::Tree;
 use alloc::boxed::Box;
-use alloc::vec;
 use alloc::vec::Vec;
+use core::iter::repeat_with;
+use core::sync::atomic::Ordering::Relaxed;
+use core::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize};
 use grevy_proto::{Encode, Zxid};
 
 /// Bytes after which a slice ends, however few znodes it has. The tree is locked during a slice.
@@ -43,12 +47,14 @@ impl Tree {
             timeout.encode(&mut head);
         }
         (self.acls.start_listing() as i32).encode(&mut head);
+        let words = self.arena.end().div_ceil(64) as usize;
         self.snapshot = Some(Box::new(Progress {
-            head,
-            written: vec![0; self.arena.end().div_ceil(64) as usize],
+            head: Some(head),
+            written: repeat_with(AtomicU64::default).take(words).collect(),
             end: self.arena.end(),
-            cursor: 0,
+            cursor: AtomicU32::new(0),
             buffer: Vec::new(),
+            taken: AtomicUsize::new(0),
             line: Vec::new(),
         }));
         SnapshotInfo {
@@ -70,7 +76,6 @@ impl Tree {
         if progress.write_head(full, &mut self.acls, out) {
             return true;
         }
-        out.append(&mut progress.buffer);
         if progress.advance(max_znodes.max(1), full, &self.arena, out) {
             return true;
         }
@@ -80,6 +85,14 @@ impl Tree {
         false
     }
 
+    /// Like [`Tree::snapshot_slice`], for the slices between the head and the end. Only one thread may take slices.
+    /// Returns `false` if [`Tree::snapshot_slice`] has to go on; `out` may have grown even then.
+    pub fn snapshot_znodes(&self, max_znodes: usize, out: &mut Vec<u8>) -> bool {
+        let progress = self.snapshot.as_ref().filter(|it| it.head.is_none());
+        let full = out.len() + FULL;
+        progress.is_some_and(|it| it.advance(max_znodes.max(1), full, &self.arena, out))
+    }
+
     /// Whether a snapshot is in progress.
     pub fn is_taking_snapshot(&self) -> bool {
         self.snapshot.is_some()
@@ -87,7 +100,7 @@ impl Tree {
 
     /// Bytes of the znodes that were written ahead for the next slice of a snapshot, because they have changed.
     pub fn snapshot_ahead_len(&self) -> usize {
-        self.snapshot.as_ref().map_or(0, |it| it.buffer.len())
+        self.snapshot.as_ref().map_or(0, |it| it.ahead().len())
     }
 
     /// Abandons the snapshot in progress.
@@ -97,19 +110,22 @@ impl Tree {
     }
 }
 
-/// The progress of a snapshot.
+/// The progress of a snapshot. Atomics only allow changes through shared access: a slice never runs beside another one,
+/// or beside a transaction.
 pub(crate) struct Progress {
-    /// The sessions and the number of lists, until they are written.
-    head: Vec<u8>,
+    /// The sessions and the number of lists, until they are written. `None` once all lists are written, too.
+    head: Option<Vec<u8>>,
     /// A bit for each id below `end`: its znode is written, or was created meanwhile. If a znode is
     /// written, its ancestors are, too.
-    written: Vec<u64>,
+    written: Vec<AtomicU64>,
     /// Znodes with ids from here on were created after the start.
     end: u32,
     /// Ids below this are done.
-    cursor: u32,
+    cursor: AtomicU32,
     /// Encoded znodes for the next slice.
     buffer: Vec<u8>,
+    /// Bytes at the start of `buffer` that a slice has already.
+    taken: AtomicUsize,
     /// Ancestors to write; empty between uses.
     line: Vec<u32>,
 }
@@ -123,13 +139,23 @@ impl Progress {
     /// Writes the znode and those of its ancestors that are not written yet.
     pub(crate) fn preserve(&mut self, id: u32, arena: &Arena) {
         let mut buffer = core::mem::take(&mut self.buffer);
-        self.write(id, arena, &mut buffer);
-        self.buffer = buffer;
+        let mut line = core::mem::take(&mut self.line);
+        buffer.drain(..core::mem::take(self.taken.get_mut()));
+        self.write(id, arena, &mut line, &mut buffer);
+        (self.buffer, self.line) = (buffer, line);
+    }
+
+    /// The znodes that were written ahead, and are in no slice yet.
+    fn ahead(&self) -> &[u8] {
+        &self.buffer[self.taken.load(Relaxed)..]
     }
 
     /// Writes what comes before the znodes, until `out` has `full` bytes. Returns whether lists are left.
     fn write_head(&mut self, full: usize, acls: &mut AclTable, out: &mut Vec<u8>) -> bool {
-        out.append(&mut self.head);
+        let Some(head) = &mut self.head else {
+            return false;
+        };
+        out.append(head);
         let mut places = acls.listed().take(MOST_PLACES as usize);
         while out.len() < full
             && let Some((id, list)) = places.next()
@@ -140,49 +166,60 @@ impl Progress {
             }
         }
         drop(places);
-        acls.listed().len() > 0
+        self.head.take_if(|_| acls.listed().len() == 0);
+        self.head.is_some()
     }
 
-    /// Writes up to `max` znodes, and a few more if ancestors are missing. Stops after the znode with which
-    /// `out` has `full` bytes. Returns whether some may be left.
-    fn advance(&mut self, max: usize, full: usize, arena: &Arena, out: &mut Vec<u8>) -> bool {
-        let mut count = 0;
-        let end = self.end.min(self.cursor.saturating_add(MOST_PLACES));
-        while count < max && (count == 0 || out.len() < full) && self.cursor < end {
-            let id = self.cursor;
-            if self.written[id as usize / 64] == u64::MAX {
-                self.cursor = (id / 64 + 1) * 64;
+    /// Writes the znodes that have changed, then up to `max` others, and a few more if ancestors are missing. Stops
+    /// after the znode with which `out` has `full` bytes. Returns whether some may be left.
+    fn advance(&self, max: usize, full: usize, arena: &Arena, out: &mut Vec<u8>) -> bool {
+        out.extend_from_slice(self.ahead());
+        self.taken.store(self.buffer.len(), Relaxed);
+        let (mut count, mut line) = (0, Vec::new());
+        let mut id = self.cursor.load(Relaxed);
+        let end = self.end.min(id.saturating_add(MOST_PLACES));
+        while count < max && (count == 0 || out.len() < full) && id < end {
+            if self.word(id).load(Relaxed) == u64::MAX {
+                id = (id / 64 + 1) * 64;
                 continue;
             }
             if arena.contains(id) {
-                count += self.write(id, arena, out);
+                count += self.write(id, arena, &mut line, out);
             }
-            self.cursor += 1;
+            id += 1;
         }
-        self.cursor < self.end
+        self.cursor.store(id, Relaxed);
+        id < self.end
     }
 
-    fn write(&mut self, id: u32, arena: &Arena, out: &mut Vec<u8>) -> usize {
+    /// Writes a znode behind its missing ancestors, and returns the number of all. `line` is empty before and after.
+    fn write(&self, id: u32, arena: &Arena, line: &mut Vec<u32>, out: &mut Vec<u8>) -> usize {
         let mut at = id;
         while at != NO_PARENT && !self.is_written(at) {
-            self.line.push(at);
+            line.push(at);
             at = arena.node(at).parent;
         }
-        let count = self.line.len();
-        while let Some(id) = self.line.pop() {
+        let count = line.len();
+        while let Some(id) = line.pop() {
             write_znode(id, arena, out);
             self.mark(id);
         }
         count
     }
 
-    fn is_written(&self, id: u32) -> bool {
-        id >= self.end || self.written[id as usize / 64] & (1 << (id % 64)) != 0
+    /// The word of `written` that has a znode's bit.
+    fn word(&self, id: u32) -> &AtomicU64 {
+        &self.written[id as usize / 64]
     }
 
-    fn mark(&mut self, id: u32) {
+    fn is_written(&self, id: u32) -> bool {
+        id >= self.end || self.word(id).load(Relaxed) & (1 << (id % 64)) != 0
+    }
+
+    fn mark(&self, id: u32) {
         if id < self.end {
-            self.written[id as usize / 64] |= 1 << (id % 64);
+            let word = self.word(id);
+            word.store(word.load(Relaxed) | 1 << (id % 64), Relaxed);
         }
     }
 }
@@ -344,5 +381,31 @@ mod tests {
         assert!(out.ends_with(b"\0\0\0\x01/"));
         let len = out.len();
         assert!(!tree.snapshot_slice(1, &mut out) && out.len() == len);
+    }
+
+    #[test]
+    fn shared_slices_follow_the_head_and_have_each_changed_znode_once() {
+        let (mut tree, stat) = (tree(), StatPersisted::default());
+        let paths: Vec<_> = (0..20).map(|n| format!("/{n}")).collect();
+        for path in &paths {
+            tree.insert(ROOT, path, None, OPEN, &stat);
+        }
+        let (info, mut body) = (tree.start_snapshot(), Vec::new());
+        assert!(!tree.snapshot_znodes(1, &mut body) && body.is_empty());
+        assert!(tree.snapshot_slice(1, &mut body));
+        for path in &paths[15..] {
+            let id = tree.find(path).unwrap();
+            tree.preserve(id);
+            tree.remove(id, path);
+            for _ in 0..2 {
+                assert!(tree.snapshot_znodes(1, &mut body));
+                assert_eq!(tree.snapshot_ahead_len(), 0);
+            }
+        }
+        assert!(!tree.snapshot_znodes(99, &mut body) && !tree.snapshot_slice(1, &mut body));
+        let mut loader = Loader::new(tree.config().clone(), Zxid(0));
+        loader.feed(&body).unwrap();
+        assert_eq!(loader.finish().unwrap().digest(), info.digest);
+        assert_eq!(body.windows(3).filter(|it| it == b"/19").count(), 1);
     }
 }

@@ -30,7 +30,11 @@ pub fn open(cluster: &mut Cluster, at: usize) -> ClientId {
 }
 
 fn send_very_long_write(cluster: &mut Cluster, at: usize, client: ClientId) {
-    let data = vec![7; 600_000];
+    send_multi(cluster, at, client, 600_000);
+}
+
+fn send_multi(cluster: &mut Cluster, at: usize, client: ClientId, len: usize) {
+    let data = vec![7; len];
     let set = MultiOp::SetData(SetData {
         path: "/".into(),
         data: Some(&data),
@@ -165,4 +169,33 @@ fn a_follower_asks_for_a_turn_after_a_short_request_that_deletes_much() {
         assert_eq!(with_turn(&mut cluster, &[follower]), [follower]);
         assert!(!cluster.exists(follower, "/a/0"), "{op:?}");
     }
+}
+
+#[test]
+fn larger_ensembles_take_turns_with_shorter_writes_and_wait_for_a_whole_round() {
+    for (servers, expected) in [(3, 1), (7, 7)] {
+        let mut cluster = Cluster::new(servers, 0, 1);
+        cluster.start_all();
+        cluster.all_serve(PATIENCE);
+        let client = open(&mut cluster, 0);
+        send_multi(&mut cluster, 0, client, 200_000);
+        cluster.finish_all();
+        cluster.take_turn(1);
+        assert_eq!(cluster.node(1).turns_in_round(), expected);
+    }
+}
+
+#[test]
+fn a_leader_with_more_room_gives_turns_until_the_room_is_full() {
+    let (mut cluster, [leader, ..]) = started(|_| {});
+    let client = crowd(&mut cluster, leader);
+    cluster.call(leader, |node, _, _, _| {
+        node.set_room_for_long_writes(1_000_000)
+    });
+    let has_turn = [(); 2].map(|()| {
+        send_very_long_write(&mut cluster, leader, client);
+        cluster.end_turn(leader);
+        cluster.take_turn(leader)
+    });
+    assert_eq!(has_turn, [true, false]);
 }

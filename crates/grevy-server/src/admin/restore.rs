@@ -260,7 +260,7 @@ fn decide(parts: &Parts, wish: &Wish, loaded: Loaded) -> Result<Done, Refusal> {
     }
     let (now, counters) = (parts.clock.now(), comparison.low_counters().clone());
     let restored = parts.driver.with_node(|node, _| {
-        let tree = parts.tree.read();
+        let (tree, _long) = parts.tree.read_long();
         node.restore(now, &tree, &backup, comparison, wish.only_asks)
     })?;
     Ok(Done {

@@ -11,6 +11,7 @@
 //! about half a microsecond.
 
 use super::fair_line::FairLine;
+use crate::time_slice;
 use grevy_node::ClientId;
 use hashbrown::HashSet;
 use std::cell::RefCell;
@@ -126,6 +127,7 @@ impl BusyLine {
 pub async fn keep_serving() {
     loop {
         std::future::poll_fn(|cx| BUSY_LINE.with_borrow_mut(|busy| busy.poll_filled(cx))).await;
+        time_slice::give_way();
         // The reactor looks for new requests before this task goes on.
         tokio::task::yield_now().await;
         BUSY_LINE.with_borrow_mut(BusyLine::begin_round);

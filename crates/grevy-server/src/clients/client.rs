@@ -40,9 +40,8 @@ use std::time::Duration;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
-/// Longest time for which frames are handled with the tree locked. A single long frame may take
-/// longer.
-const SLICE: Duration = Duration::from_millis(1);
+/// Longest wait for a connection that the thread for long requests may have.
+const SOON: Duration = Duration::from_millis(1);
 
 /// A connection and its socket, which all threads share.
 pub struct Client {
@@ -52,6 +51,8 @@ pub struct Client {
     /// When it was accepted, in ms since 1970.
     established_ms: i64,
     wire: Mutex<Wire>,
+    /// Keeps the thread for long requests and a look for pings apart. Workers never wait for this lock.
+    at_work: Mutex<()>,
     socket: TcpStream,
     waker: atomic_waker::AtomicWaker,
     /// Ends the task at once, whatever the connection is about to do.
@@ -306,7 +307,7 @@ impl Client {
     /// Like [`Client::wire`]; `None` if a long request of this client is being handled.
     fn wire_soon(&self) -> Option<MutexGuard<'_, Wire>> {
         match self.is_paused() {
-            true => self.wire.try_lock_for(SLICE),
+            true => self.wire.try_lock_for(SOON),
             false => Some(self.wire()),
         }
     }

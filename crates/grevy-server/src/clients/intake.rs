@@ -14,6 +14,7 @@ use super::fair_line::FairLine;
 use super::room::{Room, Trip};
 use super::throng::Throng;
 use super::trickle::Trickle;
+use grevy_node::effort::VERY_LONG;
 use grevy_node::{ClientId, Time};
 use grevy_proto::Zxid;
 use parking_lot::Mutex;
@@ -74,9 +75,10 @@ impl Intake {
         }
     }
 
-    /// The multiple of the limit that a slow disk gets; 0 or 1 for a quick one.
-    pub(crate) fn slowness(&self) -> usize {
-        self.slowness.load(Ordering::Relaxed)
+    /// The effort of long writes under way from which on no further one begins. On a slow disk, their work may take
+    /// about as long as a sync.
+    pub(crate) fn room_for_long_writes(&self) -> usize {
+        VERY_LONG * (self.slowness.load(Ordering::Relaxed) / 2).max(1)
     }
 
     /// Adapts the limit to the time that a write has taken. `used` returns the server's processor time so far.
@@ -100,9 +102,14 @@ impl Intake {
         }
     }
 
-    /// Notes that a long request has come, for which writes will wait.
-    pub(crate) fn long_request(&self, now: Time) {
+    /// Notes that a long write has come, for which others will wait.
+    pub(crate) fn long_write(&self, now: Time) {
         self.room.lock().note_long(now);
+    }
+
+    /// Notes that a long read has kept writes from being applied.
+    pub(crate) fn long_read(&self, now: Time, took: Duration) {
+        self.room.lock().note_long_read(now, took);
     }
 
     /// Bytes under way from which on busy connections wait at present.
@@ -116,6 +123,11 @@ impl Intake {
             self.is_slowed.store(is_slowed, Ordering::SeqCst);
             self.trickle.lock().set(is_slowed.then_some(now));
         }
+    }
+
+    /// Notes how many servers share the rate at which writers go on while the ensemble waits for a follower.
+    pub(crate) fn share_pace(&self, servers: usize) {
+        self.trickle.lock().share(servers);
     }
 
     /// Whether the ensemble waits for a follower.
@@ -490,5 +502,15 @@ mod tests {
         assert_eq!(intake.let_in(), []);
         intake.give_back(LIMIT);
         assert_eq!(intake.let_in(), [(ClientId(2), LIMIT)]);
+    }
+
+    #[test]
+    fn slow_syncs_make_room_for_up_to_eight_very_long_writes() {
+        let intake = Intake::default();
+        let rooms = [1, 40, 100, 9000].map(|ms| {
+            (0..2).for_each(|_| intake.synced(Duration::from_millis(ms)));
+            intake.room_for_long_writes() / VERY_LONG
+        });
+        assert_eq!(rooms, [1, 1, 4, 8]);
     }
 }

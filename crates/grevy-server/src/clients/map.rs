@@ -408,6 +408,10 @@ impl Clients for ClientAccess<'_> {
         self.count();
         self.at(id, |client| client.send_now());
     }
+
+    fn release(&self) {
+        ClientAccess::release(self);
+    }
 }
 
 #[cfg(test)]

@@ -24,7 +24,8 @@ const BUSY: f32 = 0.3;
 const MEASURED: Duration = Duration::from_millis(20);
 /// Busy writers get a full room through in this time, whatever the aim.
 const SLOWEST: Duration = Duration::from_millis(500);
-/// Time after a long request in which the room only grows. Writes wait for such a request, however few they are.
+/// Time after a long write in which the room only grows, and after a long read in which the aim is higher. Writes wait
+/// for such a request, however few they are.
 const AFTER_LONG: Duration = Duration::from_millis(250);
 
 /// The way of one write through the server.
@@ -44,8 +45,10 @@ pub(super) struct Room {
     share: f32,
     /// The start of the present round. Only later writes show the effect of the present share.
     since: Time,
-    /// Writes that were accepted before this time may have waited for a long request.
+    /// Writes that were accepted before this time may have waited for a long write.
     calm_from: Time,
+    /// The time that the longest of the recent reads took, and the time until which that counts.
+    long_read: (Duration, Time),
     aim: Aim,
     usage: Usage,
 }
@@ -56,6 +59,7 @@ impl Default for Room {
             share: 1.0,
             since: Time(0),
             calm_from: Time(0),
+            long_read: (Duration::ZERO, Time(0)),
             aim: Aim::default(),
             usage: Usage::default(),
         }
@@ -72,9 +76,26 @@ impl Room {
         self.share = 1.0;
     }
 
-    /// Notes that a long request has come, at this server or from the leader.
+    /// Notes that a long write has come, at this server or from the leader.
     pub fn note_long(&mut self, now: Time) {
         self.calm_from = now + AFTER_LONG;
+    }
+
+    /// Notes that a long read has kept writes from being applied.
+    pub fn note_long_read(&mut self, now: Time, took: Duration) {
+        if took >= self.wait_for_read(now) {
+            self.long_read = (took, now + AFTER_LONG);
+        }
+    }
+
+    /// The time for which a write that was accepted then may have waited for one long read.
+    fn wait_for_read(&self, accepted: Time) -> Duration {
+        let (took, until) = self.long_read;
+        if accepted < until {
+            took
+        } else {
+            Duration::ZERO
+        }
     }
 
     /// Notes the time of a sync of this server's log. Returns the quicker one of the last two.
@@ -92,7 +113,8 @@ impl Room {
         }
         self.since = trip.answered;
         let busy = self.usage.measure(trip.answered, used);
-        let for_aim = self.aim.time().div_duration_f32(took);
+        let aim = self.aim.time() + self.wait_for_read(trip.accepted);
+        let for_aim = aim.div_duration_f32(took);
         let for_rate = took.div_duration_f32(SLOWEST) / self.share;
         let for_work = if busy < BUSY { BUSY / busy } else { 0.0 };
         // The root damps the steps, because all servers take theirs at the same time.
@@ -248,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn waits_for_long_requests_leave_the_full_room() {
+    fn waits_for_long_writes_leave_the_full_room() {
         let mut server = Server::near();
         for _ in 0..20 {
             server.room.note_long(server.now);
@@ -279,5 +301,18 @@ mod tests {
         (server.now, server.used) = (Time(101_000), Duration::from_millis(100));
         let shares = [(); 2].map(|()| server.answer(Time(1000), false));
         assert_eq!(shares, [0.5, 0.5]);
+    }
+
+    #[test]
+    fn long_reads_raise_the_aim_by_their_time_until_they_end() {
+        let mut server = Server::near();
+        let mut took = 0.0;
+        for _ in 0..40 {
+            let read = Duration::from_millis(30);
+            server.room.note_long_read(server.now, read);
+            took = server.run(1, 15.0, 100.0);
+        }
+        assert!((41.0..43.0).contains(&took), "{took}");
+        assert!(server.run(40, 0.5, 100.0) < 13.0);
     }
 }

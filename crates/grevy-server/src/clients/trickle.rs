@@ -11,6 +11,8 @@ use std::time::Duration;
 /// Weighted bytes in each microsecond: 8 MB of data or 16,000 short writes in a second. Writes weigh less
 /// while this server's own syncs are slow, so more of them pass then.
 const RATE: u64 = 128;
+/// Number of servers that each get the whole rate. More servers share as much, because the follower gets the writes of all.
+const SERVERS: u64 = 3;
 /// Longest time whose unused share is kept.
 const SAVED: Duration = Duration::from_millis(20);
 /// Longest time for which any connection is held back. ClickHouse gives up on a request after twice this time.
@@ -27,6 +29,8 @@ pub fn patience(timeout: Duration) -> Duration {
 pub struct Trickle {
     /// Whether writers are slowed down.
     is_on: bool,
+    /// The number of servers in the ensemble.
+    servers: u64,
     /// The present, or the last time at which writers were slowed down.
     now: Time,
     /// The time until which the share is used up.
@@ -45,6 +49,11 @@ impl Trickle {
             self.now = now;
         }
         self.is_on = now.is_some();
+    }
+
+    /// Sets the number of servers in the ensemble.
+    pub fn share(&mut self, servers: usize) {
+        self.servers = servers as u64;
     }
 
     /// The time that was set last.
@@ -72,7 +81,8 @@ impl Trickle {
             }
         }
         if self.is_on && self.used <= self.now {
-            self.used = self.used + Duration::from_micros(bytes as u64 / RATE);
+            let micros = bytes as u64 * self.servers.max(SERVERS) / (SERVERS * RATE);
+            self.used = self.used + Duration::from_micros(micros);
         }
     }
 }
@@ -119,5 +129,15 @@ mod tests {
         trickle.set(None);
         assert!(trickle.has_room());
         assert_eq!(passing(&mut trickle, 8), 1);
+    }
+
+    #[test]
+    fn more_than_three_servers_share_the_rate_of_three() {
+        let in_a_second = [1, 3, 6].map(|servers| {
+            let mut trickle = Trickle::default();
+            trickle.share(servers);
+            (0..1000).map(|ms| passing(&mut trickle, ms)).sum::<usize>()
+        });
+        assert_eq!(in_a_second, [100, 100, 50]);
     }
 }

@@ -139,6 +139,9 @@ impl Shell for Call<'_> {
             driver.metrics.note(&noted);
         }
         if driver.peers.is_some() {
+            if node.slows_writers() {
+                intake.share_pace(node.servers());
+            }
             intake.pace(now.time, node.slows_writers());
             driver.alarm.set(node.next_timeout());
             driver.ensemble.settled(node, now.time, &driver.metrics);
@@ -172,7 +175,7 @@ impl Call<'_> {
             watch.appended(&self.node, entries, self.now, metrics);
             let mut entries = traffic.entries.iter();
             if entries.any(|entry| effort::of_long_entry(&entry.bytes) > 0) {
-                driver.clients.intake.long_request(self.now.time);
+                driver.clients.intake.long_write(self.now.time);
             }
             metrics.log_entries.add(traffic.entries.len() as u64);
             driver.log.append(traffic.entries);

@@ -33,7 +33,9 @@ impl Requests for Driver {
     }
 
     fn do_apart(&self, work: Work, is_write: bool, size: usize) {
-        self.clients.intake.long_request(self.clock.time());
+        if is_write {
+            self.clients.intake.long_write(self.clock.time());
+        }
         self.long_requests.push(work, is_write, size);
     }
 }
@@ -48,7 +50,8 @@ impl Driver {
             // A client whose message waits sends no other, so this message overtakes none of its own.
             (_, false) => patience::lock(&self.node, PATIENCE / 4),
         };
-        match free {
+        // A sync or a refusal may be applied at once, and the worker would then wait for a long read.
+        match free.filter(|_| !self.long_requests.is_reading()) {
             Some(node) => {
                 self.with_locked(node, |node, clients| message.pass_on(self, node, clients));
                 true

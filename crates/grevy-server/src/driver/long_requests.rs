@@ -10,21 +10,23 @@
 use super::Driver;
 use crate::clients::fair_line::FairLine;
 use grevy_node::Node;
-use grevy_node::effort::VERY_LONG;
 use grevy_proto::Zxid;
 use parking_lot::{Condvar, Mutex};
 use std::io;
 use std::num::NonZero;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
 /// How often to look whether earlier writes are applied.
 const BEAT: Duration = Duration::from_millis(1);
-/// After this time, the next long write is decided in any case, because there may be no leader.
+/// After this time for each server that takes turns, the next long write is decided in any case, because there may be no leader.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// Least time between two long writes while a follower lags behind. [`PATIENCE`] goes first.
-const SLOWED: Duration = Duration::from_millis(100);
+/// Least time between two long writes while a follower lags behind. Leaves some [`PATIENCE`] to ask for a turn.
+const SLOWED: Duration = Duration::from_millis(400);
+/// Writes that have waited so long no longer wait for a follower, because their clients may give up.
+const OVERDUE: Duration = Duration::from_secs(3);
 /// Requests that take less time keep no write waiting for long.
 const NOTICED: Duration = Duration::from_millis(2);
 /// Time for which long writes make room for others, after the last of these.
@@ -33,7 +35,7 @@ const LATELY: Duration = Duration::from_secs(1);
 /// from a longer wait for a slow disk.
 const STRICT: u32 = 8;
 /// Longest wait of reads for the writes that came during the last one.
-const MOST_REST: Duration = Duration::from_millis(20);
+const MOST_REST: Duration = Duration::from_millis(100);
 
 /// A request that takes long, with everything that is needed to handle it.
 pub type Work = Box<dyn FnOnce() + Send>;
@@ -46,6 +48,8 @@ pub struct LongRequests(Arc<Shared>);
 struct Shared {
     queue: Mutex<Queue>,
     changed: Condvar,
+    /// Number of reads that are being handled.
+    reading: AtomicUsize,
 }
 
 #[derive(Default)]
@@ -90,6 +94,11 @@ impl LongRequests {
         thread.spawn(move || run(&shared, &driver)).map(drop)
     }
 
+    /// Whether a read is being handled. If not, none begins during the caller's short call of the node.
+    pub fn is_reading(&self) -> bool {
+        self.0.reading.load(Ordering::SeqCst) > 0
+    }
+
     /// Adds a request. `size`: its work, in the same unit for all.
     pub fn push(&self, work: Work, is_write: bool, size: usize) {
         let mut queue = self.0.queue.lock();
@@ -121,24 +130,32 @@ fn help(shared: &Shared, driver: &Weak<Driver>) {
         }
         let work = queue.reads.pop();
         drop(queue);
-        if let Some(work) = work {
-            read(work, driver);
+        if let Some((work, driver)) = work.zip(driver.upgrade()) {
+            read(work, &driver);
         }
     }
 }
 
-/// Handles a read, and then rests until the writes that came meanwhile are applied, or the time is up.
-fn read(work: Work, driver: &Weak<Driver>) {
+/// Handles a read, and then rests until writes have caught up, or the time is up.
+fn read(work: Work, driver: &Driver) {
+    let reading = &driver.long_requests.0.reading;
+    reading.fetch_add(1, Ordering::SeqCst);
+    // A worker that has the node already may be about to apply something.
+    drop(driver.node.try_lock_for(NOTICED));
     let began = Instant::now();
     work();
-    let until = Instant::now() + rest_after(began.elapsed());
-    let mut behind = None;
-    let mut are_applied = |driver: Arc<Driver>| {
+    let took = began.elapsed();
+    reading.fetch_sub(1, Ordering::SeqCst);
+    driver.clients.intake.long_read(driver.clock.time(), took);
+    let until = Instant::now() + rest_after(took);
+    let mut last = None;
+    let mut have_caught_up = || {
         let node = driver.node.try_lock_until(until);
         let node = node.filter(|_| driver.waiting.is_empty());
-        node.is_some_and(|node| node.applied() >= *behind.get_or_insert(node.decided()))
+        // Further writes may wait in sockets. Two looks in a row must find nothing to do.
+        node.is_some_and(|node| last.replace(node.applied()) >= Some(node.decided()))
     };
-    while Instant::now() < until && !driver.upgrade().is_none_or(&mut are_applied) {
+    while Instant::now() < until && !have_caught_up() {
         thread::sleep(BEAT / 4);
     }
 }
@@ -192,8 +209,8 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
                 strict_until: is_strict.then(|| Instant::now() + took * STRICT),
                 ..Turn::default()
             };
-        } else {
-            read(work, driver);
+        } else if let Some(driver) = driver.upgrade() {
+            read(work, &driver);
         }
     }
 }
@@ -228,23 +245,29 @@ struct Turn {
     behind: Option<Zxid>,
     /// The start of the long write before it.
     after: Option<Instant>,
+    /// The number of turns that may pass until this one is over.
+    round: usize,
 }
 
 impl Turn {
-    /// The time at which the next write goes on without its turn. Each write of a long line waits anew: otherwise, all would
-    /// go on at once, and short writes wait for seconds. A disk of some `slowness` gets several for each sync.
-    fn deadline(&self, since: Instant, slowness: usize) -> Instant {
-        let gap = PATIENCE / slowness.max(1) as u32;
-        (since + PATIENCE).max(self.after.map_or(since, |after| after + gap))
+    /// The time at which the next write goes on without its turn. Such writes must stay rare in the whole ensemble, or
+    /// they pile up before the short ones. Each write of a long line therefore waits anew, and for all turns of a round.
+    fn deadline(&self, since: Instant) -> Instant {
+        let began = self.after.map_or(since, |after| after.max(since));
+        began + PATIENCE * self.round.max(1) as u32
+    }
+
+    /// Whether the write that came at `since` waits for a follower that lags.
+    fn spares_follower(&self, since: Instant, now: Instant) -> bool {
+        self.after.is_some_and(|after| now < after + SLOWED) && now < since + OVERDUE
     }
 
     /// Whether all writes are applied that should come before the one that came at `since`.
     fn has_come(&mut self, driver: &Driver, since: Instant) -> bool {
-        if Instant::now() > self.deadline(since, driver.clients.intake.slowness()) {
+        if Instant::now() > self.deadline(since) {
             return true;
         }
-        let is_early = self.after.is_some_and(|after| after.elapsed() < SLOWED);
-        if is_early && since.elapsed() <= PATIENCE && driver.clients.intake.is_slowed() {
+        if driver.clients.intake.is_slowed() && self.spares_follower(since, Instant::now()) {
             return false;
         }
         let Some(node) = driver.node.try_lock_for(BEAT) else {
@@ -256,9 +279,11 @@ impl Turn {
     fn is_next(&mut self, driver: &Driver, node: &mut Node) -> bool {
         let tree = driver.tree.glance();
         let has_turn = node.take_turn(driver.clock.now(), &tree);
+        self.round = node.turns_in_round();
+        let room = driver.clients.intake.room_for_long_writes();
         // Counting looks at all requests under way.
         let under_way = has_turn.then(|| node.long_writes() + node.long_ends(&tree));
-        let Some(under_way) = under_way.filter(|effort| *effort < VERY_LONG) else {
+        let Some(under_way) = under_way.filter(|effort| *effort < room) else {
             self.has_waited = true;
             return false;
         };
@@ -295,20 +320,34 @@ mod tests {
     fn writes_that_have_waited_long_in_line_still_wait_for_their_turns() {
         let since = Instant::now();
         let at = |ms| since + Duration::from_millis(ms);
-        assert_eq!(Turn::default().deadline(since, 0), at(500));
+        assert_eq!(Turn::default().deadline(since), at(500));
         let turn = Turn {
             after: Some(at(3000)),
             ..Turn::default()
         };
-        assert_eq!(turn.deadline(since, 0), at(3500));
-        assert_eq!(turn.deadline(since, 10), at(3050));
-        assert_eq!(turn.deadline(at(3010), 10), at(3510));
+        assert_eq!(turn.deadline(since), at(3500));
+        assert_eq!(turn.deadline(at(3010)), at(3510));
+        assert_eq!(Turn { round: 7, ..turn }.deadline(since), at(6500));
     }
 
     #[test]
     fn reads_rest_no_longer_than_they_took_and_not_after_quick_ones() {
         let ms = Duration::from_millis;
         let rests = [1, 2, 8, 8000].map(|took| rest_after(ms(took)));
-        assert_eq!(rests, [0, 2, 8, 20].map(ms));
+        assert_eq!(rests, [0, 2, 8, 100].map(ms));
+    }
+
+    #[test]
+    fn writes_in_a_long_line_wait_for_a_lagging_follower_until_they_are_overdue() {
+        let since = Instant::now();
+        let at = |ms| since + Duration::from_millis(ms);
+        let waits = [(2000, 2399), (2000, 2400), (2900, 3000)].map(|(last, now)| {
+            let turn = Turn {
+                after: Some(at(last)),
+                ..Turn::default()
+            };
+            turn.spares_follower(since, at(now))
+        });
+        assert_eq!(waits, [true, false, false]);
     }
 }

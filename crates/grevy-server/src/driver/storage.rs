@@ -14,7 +14,10 @@ use tracing::error;
 impl Reports for Driver {
     fn log_synced(&self, last: Zxid) {
         let now = self.clock.now();
-        self.with_node(|node, _| node.log_synced(now, last));
+        self.with_node(|node, _| {
+            node.set_room_for_long_writes(self.clients.intake.room_for_long_writes());
+            node.log_synced(now, last);
+        });
     }
 
     fn sync_took(&self, time: Duration) {
@@ -101,13 +104,14 @@ impl Reports for Driver {
     fn is_snapshot_urgent(&self) -> bool {
         let links = self.peers.as_ref().map(|peers| peers.links());
         let has_long_queue = links.is_some_and(|links| links.have_long_queue());
-        self.with_node(|node, _| {
+        self.node.try_lock().is_some_and(|node| {
             node.is_snapshot_urgent() || has_long_queue && node.learners_wait_for_snapshot()
         })
     }
 
     fn is_snapshot_superseded(&self) -> bool {
-        self.with_node(|node, _| node.is_snapshot_superseded())
+        let node = self.node.try_lock();
+        node.is_some_and(|node| node.is_snapshot_superseded())
     }
 
     fn storage_failed(&self, why: String) {

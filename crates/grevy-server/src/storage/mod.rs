@@ -52,9 +52,11 @@ pub trait Reports: Send + Sync {
     fn files_lost(&self);
     /// The snapshot that the node ordered has a file, which others may read while it grows.
     fn snapshot_readable(&self) {}
-    /// Returns whether the snapshot should be finished soon, even if clients notice.
+    /// Returns whether the snapshot should be finished soon, even if clients notice. Says no while the node is busy:
+    /// a snapshot asks for each piece, and must not wait for a long request each time.
     fn is_snapshot_urgent(&self) -> bool;
-    /// Returns whether the snapshot may be given up, because other servers wait for a newer one.
+    /// Returns whether the snapshot may be given up, because other servers wait for a newer one. Says no while
+    /// the node is busy.
     fn is_snapshot_superseded(&self) -> bool {
         false
     }

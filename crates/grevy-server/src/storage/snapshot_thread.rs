@@ -5,6 +5,7 @@
 use crate::storage::options;
 use crate::storage::shared::Shared;
 use crate::storage::snapshot_board::Written;
+use crate::tree_lock::TreeLock;
 use grevy_storage::DiskError;
 use grevy_storage::pace::{PIECE, Pace};
 use grevy_storage::snapshot::{SnapshotFile, SnapshotWriter};
@@ -14,7 +15,7 @@ use std::thread::JoinHandle;
 use std::time::Instant;
 use tracing::{error, info};
 
-/// Znodes in a slice, which is serialised while other threads wait for the tree.
+/// Znodes in a slice, which is serialised while writes wait for the tree.
 const SLICE: usize = 256;
 /// Pause after a slice, as a multiple of the time that the slice took.
 const REST: u32 = 4;
@@ -122,7 +123,7 @@ fn write(shared: &Shared, info: SnapshotInfo) -> Result<Ended, DiskError> {
     let mut rest = REST;
     let mut bytes = Vec::with_capacity(PIECE + (64 << 10));
     loop {
-        let Some(more) = slice(shared, &mut bytes, rest) else {
+        let Some(more) = slice(&shared.tree, &mut bytes, rest) else {
             return writer.abort().map(|()| Ended::GivenUp);
         };
         if bytes.len() >= PIECE || !more {
@@ -156,17 +157,24 @@ fn write(shared: &Shared, info: SnapshotInfo) -> Result<Ended, DiskError> {
 
 /// Appends a slice of the tree to `bytes`, and pauses for `rest` times as long. Returns whether more
 /// will come; `None` if somebody else has given the snapshot up.
-fn slice(shared: &Shared, bytes: &mut Vec<u8>, rest: u32) -> Option<bool> {
-    let mut tree = shared.tree.write();
-    if !tree.is_taking_snapshot() {
-        return None;
+fn slice(tree: &TreeLock, bytes: &mut Vec<u8>, rest: u32) -> Option<bool> {
+    if then_rest(tree.read(), rest, |tree| tree.snapshot_znodes(SLICE, bytes)) {
+        return Some(true);
     }
+    then_rest(tree.write(), rest, |tree| {
+        tree.is_taking_snapshot()
+            .then(|| tree.snapshot_slice(SLICE, bytes))
+    })
+}
+
+/// Does some work under a lock, unlocks, and pauses for `rest` times as long as the work took.
+fn then_rest<G, R>(mut guard: G, rest: u32, work: impl FnOnce(&mut G) -> R) -> R {
     let start = Instant::now();
-    let more = tree.snapshot_slice(SLICE, bytes);
+    let result = work(&mut guard);
     let took = start.elapsed();
-    drop(tree);
+    drop(guard);
     std::thread::sleep(took * rest);
-    Some(more)
+    result
 }
 
 fn give_up(shared: &Shared, writer: SnapshotWriter) -> Result<(), DiskError> {

@@ -2,13 +2,15 @@
 
 use crate::client::{Client, request_frame};
 use crate::ensemble::Ensemble;
-use crate::test_server::TestServer;
+use crate::test_server::{NEIGHBOURS, TestServer};
 use grevy_proto::multi::{MultiHeader, MultiOp, encode_multi};
 use grevy_proto::reply::ReplyHeader;
 use grevy_proto::request::{Read, SetData, SetWatches};
 use grevy_proto::{Decode, Encode, ErrorCode, OpCode, Reader, Stat, Xid, Zxid};
+use grevy_server::clients::Requests as _;
 use std::io::Write;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc;
 
 const ZNODES: usize = 3_000;
 const ROUNDS: u8 = 5;
@@ -177,4 +179,35 @@ fn long_linearizable_reads_show_the_latest_write_and_keep_their_order() {
             }
         }
     }
+}
+
+/// Has the thread for long requests read the tree until the result is dropped.
+fn begin_long_read(server: &TestServer) -> mpsc::Receiver<()> {
+    let (sender, receiver) = mpsc::sync_channel(0);
+    let tree = server.parts.tree.clone();
+    let read = move || {
+        let _long = tree.read_long();
+        while sender.send(()).is_ok() {}
+    };
+    server.parts.driver.do_apart(Box::new(read), false, 1);
+    receiver.recv().expect("the read begins");
+    receiver
+}
+
+#[test]
+fn a_sync_during_a_long_read_keeps_no_worker_from_answering_gets() {
+    let server = TestServer::new("sync-beside-long-read", NEIGHBOURS);
+    let mut others = server.neighbours();
+    let mut client = Client::connect(server.address);
+    let read = begin_long_read(&server);
+    let sync = request_frame(Xid(1), OpCode::Sync, |out| "/".encode(out));
+    client.stream.write_all(&sync).expect("it is taken");
+    let all = server.parts.serving.clients.all();
+    let waits = || all.iter().any(|it| it.wire().conn.outstanding() > 0);
+    server.wait_until(waits, "a worker has the sync");
+    for other in &mut others {
+        assert_eq!(other.get("/"), ErrorCode::Ok);
+    }
+    drop(read);
+    data(&mut client, 1, 0);
 }

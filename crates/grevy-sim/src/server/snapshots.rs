@@ -152,7 +152,8 @@ fn step(run: &mut Run, ctx: &mut Context, flush: usize) -> Result<Option<Step>, 
         job.writer.abort()?;
         return Ok(Some(Step::GivenUp));
     }
-    let more = run.tree.snapshot_slice(ctx.options.slice, &mut job.bytes);
+    let (slice, bytes) = (ctx.options.slice, &mut job.bytes);
+    let more = run.tree.snapshot_znodes(slice, bytes) || run.tree.snapshot_slice(slice, bytes);
     if job.bytes.len() >= flush || !more {
         job.writer.write(&job.bytes)?;
         job.bytes.clear();

@@ -154,7 +154,7 @@ proptest! {
                         prop_assert!(!tree.snapshot_slice(max, &mut Vec::new()));
                         continue;
                     };
-                    if tree.snapshot_slice(max, &mut body) {
+                    if max % 2 == 1 && tree.snapshot_znodes(max, &mut body) || tree.snapshot_slice(max, &mut body) {
                         snapshot = Some((expected, digest, body));
                     } else {
                         let mut loaded = load(&body, expected.zxid, piece);

@@ -410,7 +410,7 @@ impl Cluster {
         runs.flatten().collect()
     }
 
-    fn call(&mut self, at: usize, f: impl FnOnce(&mut Node, Now, &Tree, &Connections)) {
+    pub fn call(&mut self, at: usize, f: impl FnOnce(&mut Node, Now, &Tree, &Connections)) {
         let now = self.now;
         if let Some(run) = &mut self.servers[at].run {
             f(&mut run.node, now, &run.tree, &run.clients);

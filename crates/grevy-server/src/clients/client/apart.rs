@@ -155,6 +155,7 @@ impl Client {
     /// Handles the first of the received requests, which has waited since `since`. Returns the rest to
     /// the connection's task.
     fn handle_apart(&self, since: Time) {
+        let at_work = self.at_work.lock();
         let mut bytes = self.wire().handed.take().unwrap_or_default();
         let asked = self.handle_frames(&bytes, since, Most::OneLong);
         let handled = asked.handled;
@@ -173,6 +174,7 @@ impl Client {
         if !is_over {
             self.send_now();
         }
+        drop(at_work);
         self.resume();
     }
 }

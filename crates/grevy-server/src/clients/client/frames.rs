@@ -1,7 +1,7 @@
 //! Hands a client's frames to its connection, with the tree locked, and passes writes on to the node.
 
 use super::cost::{self, answer_len, searches};
-use super::{Client, SLICE, Wire, apart, replies};
+use super::{Client, Wire, apart, replies};
 use crate::clients::busy::Handled;
 use crate::clients::shared::Shared;
 use crate::clients::uploads::{Kind, Upload};
@@ -24,6 +24,8 @@ pub(super) const CONNECT_LIMIT: usize = 16 << 10;
 pub(super) const PREFIX: usize = 4;
 /// Bytes of a request's number and operation.
 pub(super) const HEADER: usize = 8;
+/// Time after which a worker unlocks the tree, although further frames wait.
+const SLICE: Duration = Duration::from_micros(250);
 /// The clock is read after this many bytes of requests and answers, or after [`MANY`] frames.
 const LONG: usize = 4096;
 const MANY: usize = 16;
@@ -66,20 +68,15 @@ impl Client {
     /// takes long, unless this is the thread for such frames.
     pub(super) fn handle_frames<'b>(&self, bytes: &'b [u8], now: Time, most: Most) -> Asked<'b> {
         let shared = &*self.shared;
-        let is_apart = most == Most::OneLong;
         // Locks are taken in this order: node, tree, connection, watches.
-        let (tree, waited) = match shared.tree.try_glance() {
-            Some(tree) if !is_apart => (tree, Duration::ZERO),
-            waited => {
-                drop(waited);
-                let tree = match is_apart {
-                    true => shared.tree.read(),
-                    false => shared.tree.glance(),
-                };
-                (tree, shared.clock.time() - now)
-            }
+        let (tree, _long, waited) = if most == Most::OneLong {
+            let (tree, long) = shared.tree.read_long();
+            (tree, Some(long), shared.clock.time() - now)
+        } else if let Some(tree) = shared.tree.try_glance() {
+            (tree, None, Duration::ZERO)
+        } else {
+            (shared.tree.glance(), None, shared.clock.time() - now)
         };
-        let _long = is_apart.then(|| shared.tree.keep_long());
         let mut wire = self.wire();
         replies::lend(wire.conn.buffer().tail());
         wire.conn.lend_notebook(shared.load.lend());

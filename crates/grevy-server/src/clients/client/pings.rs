@@ -32,6 +32,10 @@ impl Serve {
         if !self.client.begins_look() {
             return Poll::Pending;
         }
+        let client = self.client.clone();
+        let Some(_at_work) = client.at_work.try_lock() else {
+            return Poll::Pending;
+        };
         // With a buffer, new bytes are only appended.
         self.unhandled.get_or_insert_default().reserve_exact(SPARE);
         while self.may_receive_ahead() && self.poll_receive(cx, Left::default())?.is_ready() {}
@@ -41,7 +45,7 @@ impl Serve {
         Poll::Ready(Ok(()))
     }
 
-    /// Answers the pings among the received bytes, unless the thread for long requests is at work on these.
+    /// Answers the pings among the received bytes.
     fn answer_pings(&mut self) {
         let (Some(own), Some(mut wire)) = (&mut self.unhandled, self.client.wire_soon()) else {
             return;

@@ -27,8 +27,8 @@ use tracing::debug;
 
 /// Most bytes that one read from a socket takes.
 const READ_BUFFER: usize = 64 << 10;
-/// How long one connection is served before the worker turns to its others.
-const TURN: Duration = Duration::from_millis(2);
+/// How long one connection is served behind its first batch of frames, before the worker turns to its others.
+const TURN: Duration = Duration::from_micros(200);
 
 thread_local! {
     /// A worker's buffer for received bytes, so that idle connections hold none.
@@ -109,6 +109,7 @@ impl Serve {
             peer,
             established_ms: now.wall_ms,
             wire: Mutex::new(Wire::new(conn, now.time)),
+            at_work: Mutex::default(),
             socket: stream,
             waker: atomic_waker::AtomicWaker::new(),
             aborted: AtomicBool::new(false),
@@ -140,7 +141,11 @@ impl Serve {
     fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let client = &*self.client;
         if client.aborted.load(Ordering::Relaxed) {
-            return Poll::Ready(Ok(()));
+            // The worker would wait for the connection until its long request is done.
+            return match client.at_work.is_locked() {
+                true => Poll::Pending,
+                false => Poll::Ready(Ok(())),
+            };
         }
         self.busyness
             .forget_if(|| self.unhandled.is_none() && client.is_idle_for(REST));
