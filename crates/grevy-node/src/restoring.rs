@@ -75,8 +75,16 @@ impl Node {
     /// # Errors
     /// This server does not lead.
     pub fn begin_restore(&mut self) -> Result<Comparison, RestoreError> {
+        self.begin_restore_of("/")
+    }
+
+    /// Like [`Node::begin_restore`], for a [backup](Backup::new) of the subtree at `top`.
+    ///
+    /// # Errors
+    /// This server does not lead.
+    pub fn begin_restore_of(&mut self, top: &str) -> Result<Comparison, RestoreError> {
         match self.decides_writes() && !self.is_stopping() {
-            true => Ok(self.pending.compare()),
+            true => Ok(self.pending.compare_subtree(top)),
             false => Err(RestoreError::NotLeading),
         }
     }

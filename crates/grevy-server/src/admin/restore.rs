@@ -243,7 +243,9 @@ fn decide(parts: &Parts, wish: &Wish, loaded: Loaded) -> Result<Done, Refusal> {
             .driver
             .with_node(|node, _| node.get_ahead_of(now, zxid))?;
     }
-    let mut comparison: Comparison = parts.driver.with_node(|node, _| node.begin_restore())?;
+    let mut comparison: Comparison = parts
+        .driver
+        .with_node(|node, _| node.begin_restore_of(&wish.top))?;
     while comparison.advance(&parts.tree.read(), &backup, AT_ONCE) {
         // Deciding the transaction would take too long, and the node waits for that.
         if comparison.least_len() > MAX_RESTORE {

@@ -23,7 +23,9 @@ const NAMED: usize = 10;
 
 /// Paths that were written since a comparison began.
 pub(super) struct Touched {
-    paths: BTreeSet<Box<str>>,
+    pub(super) paths: BTreeSet<Box<str>>,
+    /// The subtree to restore. Only paths on the way there and below matter.
+    top: Box<str>,
     /// Gone once nobody needs the paths any more.
     token: Weak<()>,
 }
@@ -32,7 +34,8 @@ impl Touched {
     /// Adds a path. Returns whether the paths are still needed.
     pub(super) fn add(&mut self, path: &str) -> bool {
         let is_needed = self.token.strong_count() > 0;
-        if is_needed && !self.paths.contains(path) {
+        let may_matter = path.starts_with(&*self.top) || self.top.starts_with(path);
+        if is_needed && may_matter && !self.paths.contains(path) {
             self.paths.insert(path.into());
         }
         is_needed
@@ -82,9 +85,16 @@ pub struct Interrupted;
 impl Pending {
     /// Begins to compare the tree with a backup. Remembers from now on which znodes change.
     pub fn compare(&mut self) -> Comparison {
+        self.compare_subtree("/")
+    }
+
+    /// Like [`Pending::compare`], for a [backup](Backup::new) of the subtree at `top`. Changes elsewhere then take
+    /// no memory, and no time when the restore is decided.
+    pub fn compare_subtree(&mut self, top: &str) -> Comparison {
         let token = Arc::new(());
         self.touched = Some(Touched {
             paths: self.unsettled().map(Box::from).collect(),
+            top: top.trim_end_matches('/').into(),
             token: Arc::downgrade(&token),
         });
         Comparison::new(token)

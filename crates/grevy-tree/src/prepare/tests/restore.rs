@@ -229,6 +229,25 @@ fn changes_are_counted_and_named() {
 }
 
 #[test]
+fn a_comparison_of_a_subtree_remembers_only_changes_above_and_in_the_subtree() {
+    let mut leader = Leader::new();
+    leader.run("create /a; create /a/b; create /a/b/c");
+    let backup = Backup::new(copy(&mut leader.tree), "/a/b").unwrap();
+    let mut comparison = leader.pending.compare_subtree("/a/b");
+    while comparison.advance(&leader.tree, &backup, 100) {}
+    leader.run("create /x; create /x/y; delete /a/b/c; delete /a/b; delete /a");
+    let touched = &leader.pending.touched.as_ref().unwrap().paths;
+    assert!(
+        touched
+            .iter()
+            .map(|it| &**it)
+            .eq(["", "/a", "/a/b", "/a/b/c"])
+    );
+    let (_, changes) = leader.restore(&backup, comparison);
+    assert_eq!((changes.created.count, changes.deleted.count), (3, 0));
+}
+
+#[test]
 fn a_later_comparison_ends_the_earlier() {
     let mut leader = Leader::new();
     let backup = Backup::new(copy(&mut leader.tree), "/").unwrap();
