@@ -155,6 +155,8 @@ pub struct Node {
     pub(crate) served_in: Option<Epoch>,
     /// No session expires before this time, because a large one has just done so.
     pub(crate) next_expiry: Time,
+    /// The transaction that ends this large session.
+    pub(crate) large_end: Zxid,
     /// Further sessions to report: heard since then, and not attached to a connection here.
     pub(crate) also_heard: Vec<(SessionId, i32)>,
     /// At a leader: when each learner last reported the sessions that it heard.
@@ -290,6 +292,7 @@ impl Node {
             reported: now.time,
             served_in: None,
             next_expiry: Time(0),
+            large_end: Zxid::ZERO,
             also_heard: Vec::new(),
             reports: BTreeMap::new(),
             last_session: mix(config.seed).cast_signed() & crate::sessions::LOW,
@@ -462,6 +465,7 @@ impl Node {
             self.local.clock.next_deadline().filter(|_| serves),
             (self.service == Service::Paused).then(|| self.paused_since + self.patience()),
             self.pace.next_beat(),
+            self.turns.due(),
             self.slow_watchers.next_beat(),
             self.read_only_due(),
             self.read_only.clock.next_deadline().filter(|_| reads),

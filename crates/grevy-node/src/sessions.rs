@@ -32,6 +32,8 @@ pub(crate) const AT_ONCE: usize = if cfg!(debug_assertions) { 4 } else { 512 };
 const LARGE: usize = 2_000;
 /// That wait for each znode. Deciding and applying its deletion take about half as long.
 const REST: Duration = Duration::from_micros(2);
+/// Further wait while that end is not applied, and long writes have no room. Ends would pile up on busy servers.
+const LOOK_AGAIN: Duration = Duration::from_millis(5);
 /// Number of watch events in one call from which on the next call waits. Calls could follow each other faster than
 /// their events are sent.
 const SOME_EVENTS: usize = 1_000;
@@ -452,6 +454,9 @@ impl Node {
         }
         self.peer.handle_timeout(now.time);
         self.follow_up(now);
+        if self.turns.due().is_some_and(|due| now.time >= due) {
+            self.give_turn(now, tree);
+        }
         self.keep_pace(now);
         self.wait_for_watchers(now, clients);
         if self.service == Service::Paused && now.time >= self.paused_since + self.patience() {
@@ -483,6 +488,10 @@ impl Node {
         if now.time < self.next_expiry {
             return;
         }
+        if self.applied < self.large_end && self.is_full_of_long_writes(tree) {
+            self.next_expiry = now.time + LOOK_AGAIN;
+            return;
+        }
         // A learner that has lost its leader holds its clients for a while. These need time to come back afterwards.
         let held = self.patience() + self.config.tick;
         self.reports
@@ -512,6 +521,7 @@ impl Node {
             };
             let rest = times(REST, ended) + times(EVENT_REST, told);
             self.next_expiry = now.time + rest.min(self.config.tick / 2);
+            self.large_end = self.queued;
         }
     }
 

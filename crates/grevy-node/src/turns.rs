@@ -1,7 +1,7 @@
 //! Turns of an ensemble's servers to begin long writes.
 //!
 //! Each server begins a long write only when the ones that it knows of are applied. Servers that do so at the
-//! same moment would keep short writes waiting for all of theirs. For a while after a very long write, a server
+//! same moment would keep short writes waiting for all of theirs. For a while after one of the longer writes, a server
 //! therefore asks the leader first, who gives one server a turn at a time.
 //!
 //! Turns only delay requests that no node has yet. No guarantee depends on them, and a server may go on without one.
@@ -17,10 +17,12 @@ use grevy_proto::quorum::Packet;
 use grevy_tree::Tree;
 use grevy_zab::LinkId;
 
-/// Time for which servers take turns after a very long write.
+/// Time for which servers take turns after a write that [needs them](Node::needs_turns).
 const CROWDED: Duration = Duration::from_secs(1);
 /// Time after which the leader takes a turn away from a server that has not ended it.
 const LONGEST: Duration = Duration::from_millis(500);
+/// Further members are mostly observers with few writers.
+const MOST_BUSY: usize = 7;
 /// The timeout in a REVALIDATE without a session that asks for a turn.
 const ASK: i32 = 1;
 /// The timeout in a REVALIDATE without a session that ends a turn, or takes the question back.
@@ -62,6 +64,12 @@ impl Turns {
         }
     }
 
+    /// The time at which the present turn is taken away for a server that waits.
+    pub fn due(&self) -> Option<Time> {
+        let holder = self.holder.filter(|_| self.has_line());
+        holder.map(|(_, since)| since + LONGEST)
+    }
+
     /// Whether servers wait for a turn.
     pub fn has_line(&self) -> bool {
         !self.line.is_empty()
@@ -75,22 +83,32 @@ impl Node {
         self.room_for_long_writes = effort.max(VERY_LONG);
     }
 
+    /// Whether the long writes under way leave no room for another one.
+    pub(crate) fn is_full_of_long_writes(&self, tree: &Tree) -> bool {
+        self.long_writes() + self.long_ends(tree) >= self.room_for_long_writes
+    }
+
     /// The number of turns that may pass until this server has had its own; 1 if it has asked for none.
     pub fn turns_in_round(&self) -> usize {
         match self.turns.own {
             Own::Unasked => 1,
-            Own::Asked | Own::Granted => self.servers(),
+            Own::Asked | Own::Granted => self.busy_servers(),
         }
     }
 
-    /// The number of servers in the ensemble, with observers.
-    pub fn servers(&self) -> usize {
-        self.peer.members().committed().members.len().max(1)
+    /// The number of servers that are expected to have busy writers at the same time: all members, but seven at most.
+    pub fn busy_servers(&self) -> usize {
+        self.peer
+            .members()
+            .committed()
+            .members
+            .len()
+            .clamp(1, MOST_BUSY)
     }
 
     /// Whether a write has so much effort that the servers must not all begin such a one at the same moment.
     fn needs_turns(&self, effort: usize) -> bool {
-        effort >= VERY_LONG || effort >= LONG && effort * self.servers() >= 2 * VERY_LONG
+        effort >= VERY_LONG || effort >= LONG && effort * self.busy_servers() >= 2 * VERY_LONG
     }
 
     /// Has the servers take turns if a transaction that is applied calls for that.
@@ -165,10 +183,9 @@ impl Node {
         };
         self.turns.line.retain(is_there);
         let holds =
-            |(server, since): (Server, Time)| is_there(&server) && now.time - since < LONGEST;
-        if self.turns.holder.is_some_and(holds)
-            || self.long_writes() + self.long_ends(tree) >= self.room_for_long_writes
-        {
+            |(server, since): &(Server, Time)| is_there(server) && now.time - *since < LONGEST;
+        self.turns.holder = self.turns.holder.filter(holds);
+        if self.turns.holder.is_some() || self.is_full_of_long_writes(tree) {
             return;
         }
         let next = self.turns.line.pop_front();

@@ -1,6 +1,6 @@
 //! Drives the node: calls it for all threads, one at a time, and carries out its outputs.
 //!
-//! Locks are taken in this order: the node, the tree, one connection, the watches. None is held
+//! Locks are taken in this order: the node, the tree with its gate, one connection, the watches. None is held
 //! while waiting for the disk or a socket. Watches are touched only under the tree's lock. Applying
 //! holds that lock exclusively, and lets others read only between two slices of a long transaction.
 

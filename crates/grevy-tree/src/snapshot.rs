@@ -4,7 +4,7 @@
 //! its old state is written first. In both cases its ancestors are written before it, because the
 //! Java server wants parents before their children. Znodes created meanwhile are left out.
 //!
-//! Slices of znodes need only shared access to the tree, so snapshots and reads do not wait for each other.
+//! Slices of znodes need only shared access to the tree, and go on beside reads. The head and the end need exclusive access.
 //!
 //! This module writes a snapshot's body: sessions, access control lists, znodes. The file around it
 //! is written elsewhere.
@@ -243,7 +243,7 @@ mod tests {
     use crate::arena::ROOT;
     use crate::loader::Loader;
     use crate::tree::TreeConfig;
-    use alloc::format;
+    use alloc::{format, vec};
     use grevy_proto::{Acl, StatPersisted};
 
     fn tree() -> Tree {

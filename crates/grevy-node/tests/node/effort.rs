@@ -210,19 +210,35 @@ fn sessions_that_are_a_tick_late_expire_at_once_whatever_their_events() {
 
 #[test]
 fn large_sessions_that_are_due_together_expire_one_after_another() {
-    let mut world = World::new();
-    let timeout = Duration::from_secs(4);
-    for name in ["a", "b"] {
-        let (client, _) = world.connect_for(timeout);
-        for number in 0..3000 {
-            world.create(client, &format!("/{name}{number}"), 1);
-            world.sync();
-        }
-        world.disconnect(client);
-    }
-    world.expire(2 * timeout);
+    let (mut world, tick) = with_two_left_sessions(1);
+    world.expire(4 * tick);
     world.expire(Duration::from_millis(1));
     assert_eq!(world.unsynced().len(), 1, "other writes may go in between");
     world.advance(Duration::from_millis(10));
     assert!(world.tree.get("/a0").is_none() && world.tree.get("/b0").is_none());
+}
+
+/// Returns two sessions without clients, each with 3,000 znodes whose names have this length. Both are due after three ticks.
+fn with_two_left_sessions(len: usize) -> (World, Duration) {
+    let (mut world, tick) = (World::new(), NodeConfig::default().tick);
+    for name in ["a", "b"] {
+        let (client, _) = world.connect_for(2 * tick);
+        for number in 0..3000 {
+            world.create(client, &format!("/{name}{number:x>len$}"), 1);
+            world.sync();
+        }
+        world.disconnect(client);
+    }
+    (world, tick)
+}
+
+#[test]
+fn a_very_large_session_expires_only_when_the_end_of_the_last_one_is_applied() {
+    let (mut world, tick) = with_two_left_sessions(100);
+    world.expire(3 * tick);
+    world.expire(tick / 4);
+    assert_eq!(world.unsynced().len(), 1);
+    world.sync();
+    world.advance(Duration::from_millis(10));
+    assert_eq!(world.tree.ephemeral_owners().count(), 0);
 }

@@ -181,7 +181,9 @@ fn larger_ensembles_take_turns_with_shorter_writes_and_wait_for_a_whole_round() 
         send_multi(&mut cluster, 0, client, 200_000);
         cluster.finish_all();
         cluster.take_turn(1);
-        assert_eq!(cluster.node(1).turns_in_round(), expected);
+        cluster.call(1, |node, _, _, _| {
+            assert_eq!(node.turns_in_round(), expected)
+        });
     }
 }
 
@@ -198,4 +200,13 @@ fn a_leader_with_more_room_gives_turns_until_the_room_is_full() {
         cluster.take_turn(leader)
     });
     assert_eq!(has_turn, [true, false]);
+}
+
+#[test]
+fn a_turn_that_is_kept_passes_on_although_nothing_else_happens() {
+    let (mut cluster, [leader, first, second]) = started(|_| {});
+    crowd(&mut cluster, leader);
+    assert_eq!(with_turn(&mut cluster, &[first, second]), [first]);
+    cluster.run_for(Duration::from_millis(510));
+    assert_eq!(with_turn(&mut cluster, &[second]), [second]);
 }

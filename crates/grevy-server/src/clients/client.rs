@@ -51,7 +51,7 @@ pub struct Client {
     /// When it was accepted, in ms since 1970.
     established_ms: i64,
     wire: Mutex<Wire>,
-    /// Keeps the thread for long requests and a look for pings apart. Workers never wait for this lock.
+    /// Keeps the thread for long requests and a look for pings apart. Locked before the node; workers never wait for it.
     at_work: Mutex<()>,
     socket: TcpStream,
     waker: atomic_waker::AtomicWaker,

@@ -29,7 +29,7 @@ pub fn patience(timeout: Duration) -> Duration {
 pub struct Trickle {
     /// Whether writers are slowed down.
     is_on: bool,
-    /// The number of servers in the ensemble.
+    /// The number of servers that may have busy writers.
     servers: u64,
     /// The present, or the last time at which writers were slowed down.
     now: Time,
@@ -51,7 +51,7 @@ impl Trickle {
         self.is_on = now.is_some();
     }
 
-    /// Sets the number of servers in the ensemble.
+    /// Sets the number of servers that may have busy writers.
     pub fn share(&mut self, servers: usize) {
         self.servers = servers as u64;
     }

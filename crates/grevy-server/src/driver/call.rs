@@ -140,7 +140,7 @@ impl Shell for Call<'_> {
         }
         if driver.peers.is_some() {
             if node.slows_writers() {
-                intake.share_pace(node.servers());
+                intake.share_pace(node.busy_servers());
             }
             intake.pace(now.time, node.slows_writers());
             driver.alarm.set(node.next_timeout());

@@ -44,13 +44,15 @@ impl Driver {
     /// Passes a message on now, or later if the node is busy. Returns whether the node has the message.
     fn pass_on(&self, message: Message<'_>) -> bool {
         let free = match (&message, self.waiting.is_empty()) {
+            // A sync or a refusal may be applied at once, and the worker would then wait for the long read.
+            _ if self.long_requests.is_reading() => None,
             (_, true) => patience::lock(&self.node, PATIENCE),
             // Requests of the same client may wait before it.
             (Message::Closed(..), false) => None,
             // A client whose message waits sends no other, so this message overtakes none of its own.
             (_, false) => patience::lock(&self.node, PATIENCE / 4),
         };
-        // A sync or a refusal may be applied at once, and the worker would then wait for a long read.
+        // A long read may have begun meanwhile.
         match free.filter(|_| !self.long_requests.is_reading()) {
             Some(node) => {
                 self.with_locked(node, |node, clients| message.pass_on(self, node, clients));

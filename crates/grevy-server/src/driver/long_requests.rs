@@ -21,10 +21,12 @@ use std::time::{Duration, Instant};
 
 /// How often to look whether earlier writes are applied.
 const BEAT: Duration = Duration::from_millis(1);
-/// After this time for each server that takes turns, the next long write is decided in any case, because there may be no leader.
+/// After this time for each turn of a round, the next long write is decided in any case, because there may be no leader.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// Least time between two long writes while a follower lags behind. Leaves some [`PATIENCE`] to ask for a turn.
-const SLOWED: Duration = Duration::from_millis(400);
+/// Shortest and longest gap behind a long write while a follower lags. Leaves some [`PATIENCE`] to ask for a turn.
+const GAPS: [Duration; 2] = [Duration::from_millis(100), Duration::from_millis(400)];
+/// That gap for each unit of the write's size: the longest for a multi of 1 MB.
+const GAP: Duration = Duration::from_nanos(13);
 /// Writes that have waited so long no longer wait for a follower, because their clients may give up.
 const OVERDUE: Duration = Duration::from_secs(3);
 /// Requests that take less time keep no write waiting for long.
@@ -36,6 +38,8 @@ const LATELY: Duration = Duration::from_secs(1);
 const STRICT: u32 = 8;
 /// Longest wait of reads for the writes that came during the last one.
 const MOST_REST: Duration = Duration::from_millis(100);
+/// Longest rest while long writes wait for the thread. These may hold the turn of the whole ensemble.
+const SHORT_REST: Duration = Duration::from_millis(20);
 
 /// A request that takes long, with everything that is needed to handle it.
 pub type Work = Box<dyn FnOnce() + Send>;
@@ -55,8 +59,10 @@ struct Shared {
 #[derive(Default)]
 struct Queue {
     reads: FairLine<Work>,
-    /// Each with the time when it came.
-    writes: FairLine<(Instant, Work)>,
+    /// Each with the time when it came, and its size.
+    writes: FairLine<(Instant, usize, Work)>,
+    /// The size of the write that was taken last.
+    last_size: usize,
     /// Whether a write came last, so that a read comes next.
     has_written: bool,
     is_over: bool,
@@ -69,7 +75,11 @@ impl Queue {
         let is_write =
             may_write && !self.writes.is_empty() && (self.reads.is_empty() || !self.has_written);
         let work = match is_write {
-            true => self.writes.pop()?.1,
+            true => {
+                let (_, size, work) = self.writes.pop()?;
+                self.last_size = size;
+                work
+            }
             false => self.reads.pop()?,
         };
         self.has_written = is_write;
@@ -94,7 +104,7 @@ impl LongRequests {
         thread.spawn(move || run(&shared, &driver)).map(drop)
     }
 
-    /// Whether a read is being handled. If not, none begins during the caller's short call of the node.
+    /// Whether a read is being handled. A read waits up to [`NOTICED`] for a call of the node that began before.
     pub fn is_reading(&self) -> bool {
         self.0.reading.load(Ordering::SeqCst) > 0
     }
@@ -103,7 +113,7 @@ impl LongRequests {
     pub fn push(&self, work: Work, is_write: bool, size: usize) {
         let mut queue = self.0.queue.lock();
         match is_write {
-            true => queue.writes.push((Instant::now(), work), size),
+            true => queue.writes.push((Instant::now(), size, work), size),
             false => queue.reads.push(work, size),
         }
         drop(queue);
@@ -131,13 +141,13 @@ fn help(shared: &Shared, driver: &Weak<Driver>) {
         let work = queue.reads.pop();
         drop(queue);
         if let Some((work, driver)) = work.zip(driver.upgrade()) {
-            read(work, &driver);
+            read(work, &driver, MOST_REST);
         }
     }
 }
 
 /// Handles a read, and then rests until writes have caught up, or the time is up.
-fn read(work: Work, driver: &Driver) {
+fn read(work: Work, driver: &Driver, most_rest: Duration) {
     let reading = &driver.long_requests.0.reading;
     reading.fetch_add(1, Ordering::SeqCst);
     // A worker that has the node already may be about to apply something.
@@ -147,7 +157,7 @@ fn read(work: Work, driver: &Driver) {
     let took = began.elapsed();
     reading.fetch_sub(1, Ordering::SeqCst);
     driver.clients.intake.long_read(driver.clock.time(), took);
-    let until = Instant::now() + rest_after(took);
+    let until = Instant::now() + rest_after(took, most_rest);
     let mut last = None;
     let mut have_caught_up = || {
         let node = driver.node.try_lock_until(until);
@@ -161,11 +171,16 @@ fn read(work: Work, driver: &Driver) {
 }
 
 /// The longest wait after a read. Reads get about half of the time or more, however slow writes are.
-fn rest_after(took: Duration) -> Duration {
+fn rest_after(took: Duration, most: Duration) -> Duration {
     match took < NOTICED {
         true => Duration::ZERO,
-        false => took.min(MOST_REST),
+        false => took.min(most),
     }
+}
+
+/// The least time between a write of this size and the next one, while a follower lags.
+fn gap_behind(size: usize) -> Duration {
+    (GAP * u32::try_from(size).unwrap_or(u32::MAX)).clamp(GAPS[0], GAPS[1])
 }
 
 fn run(shared: &Shared, driver: &Weak<Driver>) {
@@ -176,7 +191,7 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
         while queue.reads.is_empty() && queue.writes.is_empty() && !queue.is_over {
             shared.changed.wait(&mut queue);
         }
-        let since = queue.writes.iter().map(|(since, _)| *since).min();
+        let since = queue.writes.iter().map(|(since, ..)| *since).min();
         let is_over = queue.is_over;
         drop(queue);
         let Some(running) = driver.upgrade().filter(|_| !is_over) else {
@@ -189,6 +204,7 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
             shared.changed.wait_for(&mut queue, BEAT);
             continue;
         };
+        let (gap, has_writes) = (gap_behind(queue.last_size), !queue.writes.is_empty());
         drop(queue);
         if is_write {
             let began = Instant::now();
@@ -206,11 +222,17 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
                 others.write_too(decided, began) && took >= NOTICED && driver.is_alone();
             turn = Turn {
                 after: Some(began),
+                gap,
+                round: turn.round,
                 strict_until: is_strict.then(|| Instant::now() + took * STRICT),
                 ..Turn::default()
             };
         } else if let Some(driver) = driver.upgrade() {
-            read(work, &driver);
+            read(
+                work,
+                &driver,
+                if has_writes { SHORT_REST } else { MOST_REST },
+            );
         }
     }
 }
@@ -245,6 +267,8 @@ struct Turn {
     behind: Option<Zxid>,
     /// The start of the long write before it.
     after: Option<Instant>,
+    /// The least time from then on while a follower lags.
+    gap: Duration,
     /// The number of turns that may pass until this one is over.
     round: usize,
 }
@@ -259,7 +283,7 @@ impl Turn {
 
     /// Whether the write that came at `since` waits for a follower that lags.
     fn spares_follower(&self, since: Instant, now: Instant) -> bool {
-        self.after.is_some_and(|after| now < after + SLOWED) && now < since + OVERDUE
+        self.after.is_some_and(|after| now < after + self.gap) && now < since + OVERDUE
     }
 
     /// Whether all writes are applied that should come before the one that came at `since`.
@@ -333,7 +357,7 @@ mod tests {
     #[test]
     fn reads_rest_no_longer_than_they_took_and_not_after_quick_ones() {
         let ms = Duration::from_millis;
-        let rests = [1, 2, 8, 8000].map(|took| rest_after(ms(took)));
+        let rests = [1, 2, 8, 8000].map(|took| rest_after(ms(took), MOST_REST));
         assert_eq!(rests, [0, 2, 8, 100].map(ms));
     }
 
@@ -344,10 +368,12 @@ mod tests {
         let waits = [(2000, 2399), (2000, 2400), (2900, 3000)].map(|(last, now)| {
             let turn = Turn {
                 after: Some(at(last)),
+                gap: gap_behind(32 << 20),
                 ..Turn::default()
             };
             turn.spares_follower(since, at(now))
         });
         assert_eq!(waits, [true, false, false]);
+        assert_eq!(gap_behind(2 << 20), Duration::from_millis(100));
     }
 }

@@ -110,7 +110,7 @@ impl Reports for Driver {
     }
 
     fn is_snapshot_superseded(&self) -> bool {
-        let node = self.node.try_lock();
+        let node = self.node.try_lock_for(Duration::from_micros(500));
         node.is_some_and(|node| node.is_snapshot_superseded())
     }
 

@@ -130,7 +130,7 @@ fn write(shared: &Shared, info: SnapshotInfo) -> Result<Ended, DiskError> {
             if more && shared.node.is_snapshot_superseded() {
                 return give_up(shared, writer).map(|()| Ended::Superseded);
             }
-            if shared.node.is_snapshot_urgent() {
+            if rest == URGENT_REST || shared.node.is_snapshot_urgent() {
                 rest = URGENT_REST;
                 pace.hurry();
                 writer.hurry();

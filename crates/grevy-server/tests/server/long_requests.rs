@@ -197,17 +197,17 @@ fn begin_long_read(server: &TestServer) -> mpsc::Receiver<()> {
 #[test]
 fn a_sync_during_a_long_read_keeps_no_worker_from_answering_gets() {
     let server = TestServer::new("sync-beside-long-read", NEIGHBOURS);
-    let mut others = server.neighbours();
-    let mut client = Client::connect(server.address);
+    let mut pair = server.neighbours(2, || {
+        let client = Client::connect(server.address);
+        (client.local_address(), client)
+    });
     let read = begin_long_read(&server);
     let sync = request_frame(Xid(1), OpCode::Sync, |out| "/".encode(out));
-    client.stream.write_all(&sync).expect("it is taken");
+    pair[0].stream.write_all(&sync).expect("it is taken");
     let all = server.parts.serving.clients.all();
     let waits = || all.iter().any(|it| it.wire().conn.outstanding() > 0);
     server.wait_until(waits, "a worker has the sync");
-    for other in &mut others {
-        assert_eq!(other.get("/"), ErrorCode::Ok);
-    }
+    assert_eq!(pair[1].get("/"), ErrorCode::Ok);
     drop(read);
-    data(&mut client, 1, 0);
+    data(&mut pair[0], 1, 0);
 }

@@ -41,7 +41,7 @@ pub struct Disk {
 
 /// The connections of one server.
 #[derive(Default)]
-struct Connections {
+pub struct Connections {
     all: RefCell<BTreeMap<ClientId, Connection>>,
     /// The client that reads more slowly than its events come.
     lagging: Option<ClientId>,

@@ -27,7 +27,7 @@ use tracing::debug;
 
 /// Most bytes that one read from a socket takes.
 const READ_BUFFER: usize = 64 << 10;
-/// How long one connection is served behind its first batch of frames, before the worker turns to its others.
+/// How long one connection is served behind its first two batches of frames, before the worker turns to its others.
 const TURN: Duration = Duration::from_micros(200);
 
 thread_local! {
@@ -578,7 +578,7 @@ fn append(unhandled: &mut Vec<u8>, bytes: &[u8]) {
 #[derive(Default)]
 struct Turn {
     has_begun: bool,
-    /// When the first of several batches was done. Most turns have one, and need no clock.
+    /// When the second of several batches was done. Most turns have one, and need no clock.
     since: Option<Time>,
 }
 
