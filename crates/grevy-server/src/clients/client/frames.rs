@@ -97,7 +97,7 @@ impl Client {
             asked: Asked::default(),
             pieces: Pieces::new(now),
         };
-        frames.handle_all();
+        frames.handle_all(now + waited + SLICE);
         frames.finish(before.replies, waited);
         let mut asked = frames.asked;
         asked.answered = wire.conn.buffer().len().saturating_sub(output_before);
@@ -181,7 +181,8 @@ impl<'b> Frames<'_, 'b> {
         self.most == Most::OneLong
     }
 
-    fn handle_all(&mut self) {
+    /// Handles frames until about the time `end`.
+    fn handle_all(&mut self, end: Time) {
         let shared = &*self.client.shared;
         let mut operations = shared.stats.operations();
         // No frame is accepted behind the handshake until the node has opened the session.
@@ -229,7 +230,7 @@ impl<'b> Frames<'_, 'b> {
                 unmeasured = 0;
                 let time = shared.clock.time();
                 self.pieces.end(time);
-                if self.most == Most::Few || time - self.view.now > SLICE {
+                if self.most == Most::Few || time > end {
                     break;
                 }
             }
