@@ -61,8 +61,6 @@ struct Queue {
     reads: FairLine<Work>,
     /// Each with the time when it came, and its size.
     writes: FairLine<(Instant, usize, Work)>,
-    /// The size of the write that was taken last.
-    last_size: usize,
     /// Whether a write came last, so that a read comes next.
     has_written: bool,
     is_over: bool,
@@ -70,20 +68,15 @@ struct Queue {
 
 impl Queue {
     /// Takes the next request: reads and writes in turns, as long as writes are allowed. Also returns
-    /// whether it is a write.
-    fn take(&mut self, may_write: bool) -> Option<(Work, bool)> {
+    /// the size of a write.
+    fn take(&mut self, may_write: bool) -> Option<(Work, Option<usize>)> {
         let is_write =
             may_write && !self.writes.is_empty() && (self.reads.is_empty() || !self.has_written);
-        let work = match is_write {
-            true => {
-                let (_, size, work) = self.writes.pop()?;
-                self.last_size = size;
-                work
-            }
-            false => self.reads.pop()?,
+        let next = match is_write {
+            true => self.writes.pop().map(|(_, size, work)| (work, Some(size))),
+            false => self.reads.pop().map(|work| (work, None)),
         };
-        self.has_written = is_write;
-        Some((work, is_write))
+        next.inspect(|_| self.has_written = is_write)
     }
 }
 
@@ -200,13 +193,16 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
         let may_write = since.is_some_and(|since| turn.has_come(&running, since));
         drop(running);
         let mut queue = shared.queue.lock();
-        let Some((work, is_write)) = queue.take(may_write) else {
+        let Some((work, write_size)) = queue.take(may_write) else {
             shared.changed.wait_for(&mut queue, BEAT);
             continue;
         };
-        let (gap, has_writes) = (gap_behind(queue.last_size), !queue.writes.is_empty());
+        let most_rest = match queue.writes.is_empty() {
+            true => MOST_REST,
+            false => SHORT_REST,
+        };
         drop(queue);
-        if is_write {
+        if let Some(size) = write_size {
             let began = Instant::now();
             work();
             let took = began.elapsed();
@@ -222,17 +218,13 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
                 others.write_too(decided, began) && took >= NOTICED && driver.is_alone();
             turn = Turn {
                 after: Some(began),
-                gap,
+                gap: gap_behind(size),
                 round: turn.round,
                 strict_until: is_strict.then(|| Instant::now() + took * STRICT),
                 ..Turn::default()
             };
         } else if let Some(driver) = driver.upgrade() {
-            read(
-                work,
-                &driver,
-                if has_writes { SHORT_REST } else { MOST_REST },
-            );
+            read(work, &driver, most_rest);
         }
     }
 }
@@ -359,6 +351,7 @@ mod tests {
         let ms = Duration::from_millis;
         let rests = [1, 2, 8, 8000].map(|took| rest_after(ms(took), MOST_REST));
         assert_eq!(rests, [0, 2, 8, 100].map(ms));
+        assert_eq!(rest_after(ms(8000), SHORT_REST), ms(20));
     }
 
     #[test]
