@@ -2,19 +2,24 @@
 
 import ctypes
 import os
+import select
 import shutil
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 
 from harness import records
 from harness.jute import int32
 from harness.pods import CLONE_NEWNET
+from harness.waiting import wait_until
 from harness.wire import Op, Wire, frame, read_header
 from test_memory import GET_VALUE, MIB, memory
 from test_robustness import Crowd, raise_file_limit
 
 CLIENTS = 500
+LINK = ["dev", "lo", "root", "tbf", "rate", "1gbit", "burst", "64k"]
 VALUE = bytes(1_000_000)
 SET_VALUE = frame(int32(1) + int32(Op.SET_DATA) + records.set_data("/value", VALUE))
 
@@ -55,7 +60,7 @@ def crowd(server):
     for number in range(CLIENTS):
         crowd.add(number, frame(records.connect(timeout=200_000)))
     crowd.receive_all()
-    limit = ["tc", "qdisc", "add", "dev", "lo", "root", "tbf", "rate", "1gbit", "burst", "64k", "limit", "1m"]
+    limit = ["tc", "qdisc", "add", *LINK, "limit", "1m"]
     limited = subprocess.run(limit, capture_output=True, text=True, check=False)
     if limited.returncode != 0:
         pytest.skip(f"this system cannot limit a link: {limited.stderr.strip()}")
@@ -77,3 +82,35 @@ def test_all_writers_store_large_values(server, crowd):
     crowd.send_in_turns(SET_VALUE * 2, 100_000)
     assert all(read_header(payload).err == 0 for payload in crowd.receive_all(each=2))
     assert memory(server, "VmHWM") < 256 * MIB
+
+
+@pytest.fixture
+def quick(server):
+    """A client that has read the value while the link was free."""
+    with Wire(server.port, timeout=100) as wire:
+        wire.connect(timeout=200_000)
+        for _ in range(5):
+            wire.ok(Op.GET_DATA, records.path_and_watch("/value"))
+        yield wire
+
+
+@pytest.mark.alone
+@pytest.mark.timeout(300)
+def test_a_quick_reader_passes_those_who_wait_for_room(server, quick, crowd):
+    def answers():
+        return int(server.ask("srvr").split("Sent:")[1].split()[0])
+
+    # A long queue loses no packets, which would delay single requests by seconds.
+    subprocess.run(["tc", "qdisc", "change", *LINK, "limit", "500m"], check=True)
+    # The sockets of this network must not take whole answers.
+    Path("/proc/sys/net/ipv4/tcp_wmem").write_text("4096 16384 32768")
+    before = answers()
+    crowd.send_all(lambda number: GET_VALUE)
+    with ThreadPoolExecutor() as pool:
+        reading = pool.submit(crowd.receive_all)
+        wait_until(lambda: answers() - before > 110, "answers have filled the room")
+        quick.send_raw(GET_VALUE)
+        select.select([quick.sock], [], [], 100)
+        assert answers() - before < CLIENTS * 0.9
+        assert len(quick.receive_frame()) > len(VALUE)
+        assert all(len(payload) > len(VALUE) for payload in reading.result())

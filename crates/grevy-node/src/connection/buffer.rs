@@ -7,6 +7,9 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+/// Events do not make a tail grow that has so many bytes. A few bytes would double the memory of a long answer, and copy it.
+const LONG_TAIL: usize = 64 << 10;
+
 /// The output of a connection, in pieces. Most often, there is just one piece: the *tail*, to which all is appended.
 /// Events that many connections share are pieces of their own, and end the tail before them.
 #[derive(Debug, Default)]
@@ -136,19 +139,30 @@ impl OutputBuffer {
     pub(super) fn add_events(&mut self, frames: Frames<'_>) {
         match frames.shared {
             Some(shared) => self.share(shared.clone()),
-            None => self.tail.extend_from_slice(frames.bytes),
+            None => self.copy(frames.bytes),
         }
+    }
+
+    /// Appends a copy of events.
+    #[inline]
+    fn copy(&mut self, bytes: &[u8]) {
+        let len = self.tail.len();
+        if len >= LONG_TAIL && len + bytes.len() > self.tail.capacity() {
+            let own = Piece::Own(core::mem::take(&mut self.tail));
+            self.earlier.get_or_insert_default().push(own);
+        }
+        self.tail.extend_from_slice(bytes);
     }
 
     /// Appends another buffer, whose shared pieces stay shared.
     pub(super) fn append(&mut self, other: Self) {
         for piece in other.earlier.into_iter().flat_map(|it| it.pieces) {
             match piece {
-                Piece::Own(bytes) => self.tail.extend_from_slice(&bytes),
+                Piece::Own(bytes) => self.copy(&bytes),
                 Piece::Shared(frames) => self.share(frames),
             }
         }
-        self.tail.extend_from_slice(&other.tail);
+        self.copy(&other.tail);
     }
 
     /// Appends events without copying them.
@@ -194,6 +208,15 @@ mod tests {
         assert_eq!(buffer.pieces().next(), Some(&b"CDE"[..]));
         assert_eq!(buffer.drop_pieces(6), 5);
         assert_eq!(buffer.only_tail().map(|tail| &tail[..]), Some(&b"h"[..]));
+    }
+
+    #[test]
+    fn events_behind_a_long_answer_add_only_their_own_memory() {
+        let mut buffer = OutputBuffer::default();
+        *buffer.tail() = alloc::vec![7; 1_000_000];
+        (0..10).for_each(|_| buffer.copy(b"event"));
+        assert!(buffer.memory() < 1_001_000);
+        assert_eq!(buffer.joined()[999_999..][..6], *b"\x07event");
     }
 
     #[test]

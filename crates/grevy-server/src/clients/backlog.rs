@@ -166,6 +166,11 @@ impl Backlog {
         (bytes > LARGE_OUTPUT.max(share / 8)).then_some(bytes)
     }
 
+    /// Whether an answer of so many bytes fits into the room beyond the line's, which is kept for quick clients.
+    pub(super) fn has_reserve_for(&self, bytes: usize) -> bool {
+        self.output.load(Ordering::Relaxed).saturating_add(bytes) <= self.limit / 8 * 7
+    }
+
     /// Puts a connection in line whose answer takes so many bytes.
     pub fn wait(&self, id: ClientId, bytes: usize) {
         let mut line = self.line.lock();

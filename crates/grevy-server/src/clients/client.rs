@@ -7,6 +7,7 @@
 
 mod apart;
 mod cost;
+mod download;
 mod frames;
 mod hearing;
 mod memory;
@@ -91,6 +92,7 @@ pub struct Wire {
     sent: usize,
     /// Memory taken up because the client does not read, or has sent only a part of a request.
     pub held: Held,
+    download: download::Download,
     /// Weighted bytes of its requests under way, as counted for all clients; see [`Intake`].
     pub under_way: usize,
     /// Weighted bytes of its next write, if that waits in line or has room reserved; see [`Intake`].
@@ -141,6 +143,7 @@ impl Wire {
             tls: None,
             sent: 0,
             held: Held::default(),
+            download: download::Download::default(),
             under_way: 0,
             next_write: 0,
             in_throng: 0,
@@ -217,6 +220,20 @@ impl Wire {
     /// Whether so much output waits that no more should be added while memory is short.
     fn has_large_output(&mut self) -> bool {
         self.conn.buffer().len() > LARGE_OUTPUT
+    }
+
+    /// Sends as much as a socket without TLS takes.
+    #[inline]
+    fn send_plain(&mut self, socket: &TcpStream) -> io::Result<Sent> {
+        while self.unsent() > 0 {
+            match self.write_to(socket) {
+                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+                Ok(_) => {}
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(Sent::Some),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(Sent::All)
     }
 
     /// Writes once to a socket without TLS.
@@ -476,67 +493,37 @@ impl Client {
     }
 
     fn send(&self, wire: &mut Wire) -> Result<Sent, io::ErrorKind> {
-        if wire.tls.is_some() {
-            return self.send_with_tls(wire);
-        }
-        let mut has_sent = false;
+        let now = || self.shared.clock.time();
         let parts = wire.parting.is_some() && self.begins_to_part(wire);
-        while wire.has_output() {
-            match wire.write_to(&self.socket) {
-                Ok(0) => return Err(io::ErrorKind::WriteZero),
-                Ok(_) => has_sent = true,
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    wire.held.socket_is_full(has_sent, self.shared.clock.time());
-                    if parts {
-                        self.cork(false);
-                    }
-                    self.look_at_socket(wire);
-                    wire.drop_sent();
-                    self.account(wire);
-                    return Ok(Sent::Some);
-                }
-                Err(error) => return Err(error.kind()),
+        let before = wire.unsent();
+        let answers = wire.conn.unsent_answers().saturating_sub(wire.sent);
+        wire.download.begin(before, answers, now);
+        let sent = match &mut wire.tls {
+            Some(tls) => {
+                tls.save_memory(self.shared.backlog.is_short());
+                tls.send(&self.socket, wire.conn.buffer(), &mut wire.sent)
             }
+            None => wire.send_plain(&self.socket),
+        };
+        let taken = before.saturating_sub(wire.unsent());
+        wire.download.sent(taken, now);
+        if sent.map_err(|error| error.kind())? == Sent::Some {
+            wire.held.socket_is_full(taken > 0, now());
+            if parts {
+                self.cork(false);
+            }
+            self.look_at_socket(wire);
+            wire.drop_sent();
+            self.account(wire);
+            return Ok(Sent::Some);
         }
         wire.sent = 0;
-        let output = wire.conn.output();
-        output.clear();
+        wire.conn.output().clear();
         self.hold_output(wire, 0);
         if parts {
             self.part(wire);
         }
         Ok(Sent::All)
-    }
-
-    fn send_with_tls(&self, wire: &mut Wire) -> Result<Sent, io::ErrorKind> {
-        let parts = wire.parting.is_some() && self.begins_to_part(wire);
-        let Some(tls) = &mut wire.tls else {
-            return Ok(Sent::All);
-        };
-        let before = wire.conn.buffer().len().saturating_sub(wire.sent);
-        let result = tls.send(&self.socket, wire.conn.buffer(), &mut wire.sent);
-        match result.map_err(|error| error.kind())? {
-            Sent::Some => {
-                let has_sent = wire.unsent() < before;
-                wire.held.socket_is_full(has_sent, self.shared.clock.time());
-                if parts {
-                    self.cork(false);
-                }
-                self.look_at_socket(wire);
-                wire.drop_sent();
-                self.account(wire);
-                Ok(Sent::Some)
-            }
-            Sent::All => {
-                wire.sent = 0;
-                wire.conn.output().clear();
-                self.hold_output(wire, 0);
-                if parts {
-                    self.part(wire);
-                }
-                Ok(Sent::All)
-            }
-        }
     }
 
     fn tell_closing(&self, reason: &CloseReason) {

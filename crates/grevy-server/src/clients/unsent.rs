@@ -4,7 +4,14 @@
 //! that read 1 MB a second therefore seemed not to read at all. The same held for half of 1,000 clients that read 1 MB
 //! through one full link. Only the window that a client's system offers tells them from clients that do not read.
 
+use std::time::Duration;
 use tokio::net::TcpStream;
+
+/// Places of `tcpi_snd_mss`, `tcpi_last_data_sent`, `tcpi_last_ack_recv` and `tcpi_snd_wnd` in `tcp_info`, in numbers of 32 bits.
+const PACKET: usize = 4;
+const LAST_SENT: usize = 11;
+const LAST_ACKNOWLEDGED: usize = 14;
+const WINDOW: usize = 57;
 
 /// Returns the number of bytes that the other end has not acknowledged; `None` if the system does not tell.
 #[cfg(all(
@@ -34,21 +41,30 @@ pub fn unsent(_: &TcpStream) -> Option<u32> {
 }
 
 /// Whether the other end has room for another packet. `false` if the system does not tell, as Linux before 5.4.
+pub fn has_window(socket: &TcpStream) -> bool {
+    tcp_info(socket).is_some_and(|info| info[WINDOW] >= info[PACKET].max(1))
+}
+
+/// Returns for how long no data has moved: none was sent, or none was acknowledged. `None` if the system does not tell.
+pub(super) fn since_delivery(socket: &TcpStream) -> Option<Duration> {
+    let info = tcp_info(socket)?;
+    let millis = info[LAST_SENT].max(info[LAST_ACKNOWLEDGED]);
+    Some(Duration::from_millis(millis.into()))
+}
+
+/// Returns the beginning of the socket's `tcp_info`. Fields that an older system lacks are zero.
 #[cfg(target_os = "linux")]
 #[expect(
     unsafe_code,
     reason = "nothing safe asks for this; see above for what it saves"
 )]
-pub fn has_window(socket: &TcpStream) -> bool {
+fn tcp_info(socket: &TcpStream) -> Option<[u32; WINDOW + 1]> {
     use std::ffi::{c_int, c_void};
     use std::os::fd::AsRawFd as _;
 
     /// From `tcp.h`.
     const SOL_TCP: c_int = 6;
     const TCP_INFO: c_int = 11;
-    /// Places of `tcpi_snd_mss` and `tcpi_snd_wnd` in `tcp_info`, in numbers of 32 bits.
-    const PACKET: usize = 4;
-    const WINDOW: usize = 57;
     unsafe extern "C" {
         fn getsockopt(
             socket: c_int,
@@ -61,15 +77,15 @@ pub fn has_window(socket: &TcpStream) -> bool {
     let mut info = [0_u32; WINDOW + 1];
     let mut len = size_of_val(&info) as u32;
     let value = info.as_mut_ptr().cast();
-    // SAFETY: the system writes `len` bytes at most, and any bytes are numbers. After an error, the zeros stay.
-    unsafe { getsockopt(socket.as_raw_fd(), SOL_TCP, TCP_INFO, value, &raw mut len) };
-    info[WINDOW] >= info[PACKET].max(1)
+    // SAFETY: the system writes `len` bytes at most, and any bytes are numbers.
+    let result = unsafe { getsockopt(socket.as_raw_fd(), SOL_TCP, TCP_INFO, value, &raw mut len) };
+    (result == 0).then_some(info)
 }
 
-/// Returns `false`: only progress shows that a client reads.
+/// Returns `None`: only progress shows that a client reads.
 #[cfg(not(target_os = "linux"))]
-pub fn has_window(_: &TcpStream) -> bool {
-    false
+fn tcp_info(_: &TcpStream) -> Option<[u32; WINDOW + 1]> {
+    None
 }
 
 #[cfg(all(

@@ -2,8 +2,10 @@
 //!
 //! Pings may wait behind the client's other requests. New bytes in the socket therefore count as well. A full socket
 //! takes no pings at all. Its client counts as alive, unless the socket is full because the client does not read.
+//! A client may also be silent because a [long answer](super::download) is still arriving.
 
 use super::{Client, Wire};
+use crate::clients::unsent::{since_delivery, unsent};
 use grevy_node::Time;
 use std::sync::atomic::Ordering;
 
@@ -38,8 +40,19 @@ impl Client {
         if unreceived >= CLOGGED {
             heard = heard.max(self.alive_without_pings(&mut wire));
         }
+        heard = heard.max(self.alive_by_download(&wire).unwrap_or_default());
         wire.unreceived = (heard, unreceived);
         heard
+    }
+
+    /// The last time at which the client took a part of a long answer. Events prove nothing:
+    /// the system of a frozen client takes them for a long time.
+    fn alive_by_download(&self, wire: &Wire) -> Option<Time> {
+        if !wire.download.is_last_delivered(|| unsent(&self.socket)) {
+            return None;
+        }
+        let ago = u64::try_from(since_delivery(&self.socket)?.as_micros()).ok()?;
+        self.shared.clock.time().0.checked_sub(ago).map(Time)
     }
 
     /// The last time at which a client with a full socket counted as alive.

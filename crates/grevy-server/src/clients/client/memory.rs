@@ -27,13 +27,18 @@ impl Client {
     }
 
     /// Whether the next request must wait for room for its answer of so many `bytes`. If so, joins the
-    /// line. One that has waited passes.
+    /// line. One that has waited passes, and so may that of a quick client.
     pub(super) fn awaits_room(&self, wire: &Wire, bytes: impl FnOnce() -> usize) -> bool {
         let backlog = &self.shared.backlog;
         let lacking = backlog.lacks_room(|| bytes() + wire.conn.bytes_expected());
         let Some(bytes) = lacking.filter(|_| wire.room == 0) else {
             return false;
         };
+        // An answer behind a write holds its room until that write is done.
+        let is_quick = wire.download.is_quick_for(bytes) && wire.conn.outstanding() == 0;
+        if is_quick && backlog.has_reserve_for(bytes) {
+            return false;
+        }
         // Begins first, because it may end at any moment.
         self.waits_for_room.store(true, Ordering::Relaxed);
         backlog.wait(self.id, bytes);

@@ -1,4 +1,4 @@
-//! Writes output that is in several pieces, because the connection shares events with others.
+//! Writes output that is in several pieces: events that connections share, or that are behind much other output.
 
 use grevy_node::connection::OutputBuffer;
 use std::io::{self, IoSlice};

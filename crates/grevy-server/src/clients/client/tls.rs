@@ -24,6 +24,8 @@ use tokio::net::TcpStream;
 const HANDSHAKE: u8 = 0x16;
 /// Most encrypted bytes that wait for the socket, beside the output that is not encrypted yet.
 const BUFFER: usize = 64 << 10;
+/// Replaces [`BUFFER`] while memory is short. Events are shared among their watchers until they are encrypted.
+const SMALL_BUFFER: usize = 8 << 10;
 
 thread_local! {
     /// A worker's buffer for decrypted bytes, so that idle connections hold none.
@@ -47,6 +49,8 @@ pub struct Session {
     connection: Connection,
     /// Present during the handshake.
     handshake: Option<Handshake>,
+    /// Number of bytes that were last encrypted together. All earlier ones are sent.
+    encrypted: usize,
     /// Whether the client sends nothing more.
     has_ended: bool,
 }
@@ -83,10 +87,9 @@ struct Received {
 
 impl Session {
     fn new(config: Arc<rustls::ServerConfig>, shared: Arc<Shared>) -> Result<Self, rustls::Error> {
-        let mut session = ServerConnection::new(config)?;
-        session.set_buffer_limit(Some(BUFFER));
         Ok(Self {
-            connection: session.into(),
+            connection: ServerConnection::new(config)?.into(),
+            encrypted: 0,
             handshake: Some(Handshake::begin(shared)),
             has_ended: false,
         })
@@ -97,9 +100,15 @@ impl Session {
         self.connection.wants_write()
     }
 
-    /// Memory that unsent output takes up, or a little more.
+    /// Memory that unsent output takes up, roughly.
     pub fn held(&self) -> usize {
-        if self.has_output() { BUFFER } else { 0 }
+        if self.has_output() { self.encrypted } else { 0 }
+    }
+
+    /// Has less output encrypted at a time while memory `is_short`.
+    pub(super) fn save_memory(&mut self, is_short: bool) {
+        let limit = if is_short { SMALL_BUFFER } else { BUFFER };
+        self.connection.set_buffer_limit(Some(limit));
     }
 
     /// Decrypts received bytes and appends them to `plain`.
@@ -129,7 +138,7 @@ impl Session {
             if self.connection.is_handshaking() || *sent >= output.len() {
                 return Ok(Sent::All);
             }
-            pieces::write(output, sent, |it| {
+            self.encrypted = pieces::write(output, sent, |it| {
                 self.connection.writer().write_vectored(it)
             })?;
         }

@@ -1,0 +1,93 @@
+//! The way in which a connection's last long answer has left the server.
+//!
+//! A client on a narrow link takes seconds for a long answer, and holds its memory meanwhile. Clients that are known to be
+//! quick need not wait in line behind such clients. Kazoo sends no ping before an answer is complete, so a download is also a
+//! sign of life.
+
+use crate::clients::backlog::LARGE_OUTPUT;
+use grevy_node::Time;
+use std::time::Duration;
+
+/// Answers that the socket takes within this time hardly hold memory.
+const QUICK: Duration = Duration::from_millis(50);
+
+/// A connection's last long answer, or several that were sent together.
+#[derive(Debug, Default)]
+pub(super) struct Download {
+    /// Bytes of the answer; 0 if there has been none.
+    len: u32,
+    began: Time,
+    /// Bytes that the socket has yet to take. Negative if the socket has taken so many later bytes.
+    left: i64,
+    /// Whether the socket has taken the whole answer quickly.
+    was_quick: bool,
+}
+
+impl Download {
+    /// Notes that `unsent` bytes are about to be sent, of which so many are `answers`.
+    #[inline]
+    pub fn begin(&mut self, unsent: usize, answers: usize, now: impl FnOnce() -> Time) {
+        if answers > LARGE_OUTPUT && self.left <= 0 {
+            *self = Self {
+                len: u32::try_from(answers).unwrap_or(u32::MAX),
+                began: now(),
+                left: unsent as i64,
+                was_quick: false,
+            };
+        }
+    }
+
+    /// Notes that the socket has taken so many bytes.
+    #[inline]
+    pub fn sent(&mut self, bytes: usize, now: impl FnOnce() -> Time) {
+        if (1..=bytes as i64).contains(&self.left) {
+            self.was_quick = now() - self.began <= QUICK;
+        }
+        self.left -= bytes as i64;
+    }
+
+    /// Whether an answer of so many bytes is likely to leave quickly. A far shorter one may only have fitted into the socket.
+    pub fn is_quick_for(&self, bytes: usize) -> bool {
+        self.was_quick && bytes / 4 <= self.len as usize
+    }
+
+    /// Whether nothing behind the answer has reached the client. `in_socket` returns the bytes that are not acknowledged.
+    pub fn is_last_delivered(&self, in_socket: impl FnOnce() -> Option<u32>) -> bool {
+        self.len > 0 && in_socket().is_some_and(|bytes| self.left + i64::from(bytes) >= 0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the state after answers of so many KB, which each left in two halves within so many ms.
+    fn after(answers: &[(usize, u64)]) -> Download {
+        let mut download = Download::default();
+        for &(kb, millis) in answers {
+            for (unsent, now) in [(kb * 1000, Time(0)), (kb * 500, Time(millis * 1000))] {
+                download.begin(unsent, unsent, || now);
+                download.sent(kb * 500, || now);
+            }
+        }
+        download
+    }
+
+    #[test]
+    fn only_the_last_long_answer_tells_whether_a_client_is_quick() {
+        let is_quick = |answers| after(answers).is_quick_for(1_000_000);
+        assert!(is_quick(&[(900, 4000), (900, 10), (1, 4000)]));
+        assert!(!is_quick(&[(900, 10), (900, 4000), (1, 0)]));
+        assert!(!is_quick(&[(100, 0)]) && !is_quick(&[]));
+    }
+
+    #[test]
+    fn events_that_arrive_behind_a_long_answer_are_no_part_of_the_download() {
+        let mut download = after(&[(900, 10)]);
+        assert!(download.is_last_delivered(|| Some(0)));
+        download.sent(100, || Time(0));
+        let is_last = [5000, 50, 0].map(|bytes| download.is_last_delivered(|| Some(bytes)));
+        assert_eq!(is_last, [true, false, false]);
+        assert!(!after(&[(9, 10)]).is_last_delivered(|| Some(9000)));
+    }
+}
