@@ -29,6 +29,7 @@ class Direction:
         self.open = asyncio.Event()
         self.open.set()
         self.delay = 0.0
+        self.seconds_per_byte = 0.0
 
 
 class Network:
@@ -70,6 +71,14 @@ class Network:
 
         self._each(pairs, set_delay)
 
+    def narrow(self, bytes_per_second: int, *pairs: tuple[int | str, int | str]) -> None:
+        """Limits the rate of each connection from the first of a pair to the second."""
+
+        def set_rate(direction: Direction) -> None:
+            direction.seconds_per_byte = 1 / bytes_per_second
+
+        self._each(pairs, set_rate)
+
     def sever(self, *pairs):
         """Resets the connections of each pair, and every new one as well, until the link is healed."""
         self._call(self._sever([frozenset(pair) for pair in pairs]))
@@ -79,7 +88,7 @@ class Network:
         getattr(self, how)(*[(one, other) for other in others])
 
     def heal(self, *pairs):
-        """Repairs the link of each pair, or all links, and removes the delays."""
+        """Repairs the link of each pair, or all links, and removes delays and limits."""
         self._call(self._heal(pairs))
 
     def end(self):
@@ -133,7 +142,7 @@ class Network:
         self._severed -= healed
         for pair, direction in self._directions.items():
             if frozenset(pair) in healed:
-                direction.delay = 0.0
+                direction.delay = direction.seconds_per_byte = 0.0
                 direction.open.set()
 
     async def _connection(self, source, target, port, election, reader, writer):
@@ -212,6 +221,7 @@ async def _pump(reader, writer, direction: Direction, first: bytes):
                 break
             writer.write(piece)
             await writer.drain()
+            await asyncio.sleep(len(piece) * direction.seconds_per_byte)
         with contextlib.suppress(OSError):
             writer.write_eof()
     finally:

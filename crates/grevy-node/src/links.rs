@@ -3,6 +3,7 @@
 
 use crate::clients::Clients;
 use crate::forwarding::SyncOf;
+use crate::link_delay::PROBE;
 use crate::node::Node;
 use crate::pace::REPORT;
 use crate::relaying::MOVED;
@@ -13,7 +14,7 @@ use crate::time::Now;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use grevy_proto::election::Notification;
-use grevy_proto::quorum::{Forwarded, Packet};
+use grevy_proto::quorum::{Forwarded, Packet, UNASKED};
 use grevy_proto::{OpCode, ServerId, SessionId};
 use grevy_tree::Tree;
 use grevy_zab::{LinkId, Part, StillNeeded};
@@ -103,6 +104,20 @@ impl Node {
         }
     }
 
+    /// Reports that a long packet from another server is still arriving.
+    pub fn link_flows(&mut self, now: Now, clients: &impl Clients, link: LinkId) {
+        if self.failure.is_some() {
+            return;
+        }
+        if self.peer.leader_link() == Some(link) {
+            self.report_if_overdue(now, clients, link);
+        } else {
+            self.peer.link_flows(now.time, link);
+            self.learner_is_busy(now, link);
+        }
+        self.follow_up(now);
+    }
+
     /// Handles a packet from another server.
     pub fn link_packet(
         &mut self,
@@ -127,6 +142,10 @@ impl Node {
                     self.relay_request(now, link, request);
                 }
             }
+            Packet::Revalidate {
+                session: PROBE,
+                timeout: timeout @ ..0,
+            } if from_learner => self.answer_probe(link, timeout),
             Packet::Revalidate { session, timeout } => {
                 self.peer.heard(now.time, link);
                 if from_learner && session == REPORT && timeout < 0 {
@@ -146,14 +165,17 @@ impl Node {
             }
             Packet::Ping { heard: None, zxid } => {
                 if from_leader {
-                    let heard = Some(self.report(now, clients));
-                    self.peer.answer_ping(Packet::Ping { zxid, heard });
+                    self.answer_ping(now, clients, zxid);
                 }
             }
             Packet::Ping {
-                heard: Some(heard), ..
+                heard: Some(heard),
+                zxid,
             } => {
-                self.peer.ping_answered(now.time, link);
+                match zxid {
+                    UNASKED => self.peer.link_flows(now.time, link),
+                    _ => self.peer.ping_answered(now.time, link),
+                }
                 if self.peer.serves_learner(link) {
                     self.sessions_heard(now, link, &heard);
                 } else if self.peer.serves_observer(link) {
@@ -181,9 +203,17 @@ impl Node {
             packet => {
                 if from_leader {
                     self.tally.receive(&packet);
+                    self.link_delay.count(&packet);
+                } else if matches!(packet, Packet::Ack(_)) {
+                    // A Java follower reports only when the ping has arrived behind all proposals.
+                    self.learner_is_busy(now, link);
                 }
                 self.peer.handle_packet(now.time, link, packet);
             }
+        }
+        if self.peer.leader_link() == Some(link) {
+            self.report_if_overdue(now, clients, link);
+            self.probe(now.time, link);
         }
         self.follow_up(now);
     }
@@ -224,6 +254,9 @@ impl Node {
         if is_new {
             self.reports.entry(link).or_insert(now.time);
             self.clock.expect_reports(request.session, link);
+        } else {
+            // Reports may wait behind requests. A learner that hangs soon forwards only new sessions.
+            self.learner_is_busy(now, link);
         }
     }
 }

@@ -8,13 +8,13 @@
 
 use crate::clients::Clients;
 use crate::connection::{ClientId, CloseReason, Connect};
+use crate::expiry::AT_ONCE;
 use crate::forwarding::{Kind, Waiting};
 use crate::node::{Node, Queued};
 use crate::output::{Output, Service};
 use crate::request::{Asker, Request};
 use crate::resending::Proposed;
 use crate::session_clock::SessionClock;
-use crate::sessions::AT_ONCE;
 use crate::time::{Now, Time};
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;

@@ -14,7 +14,7 @@
 //!
 //! A standalone server is an ensemble of one, through the same code.
 //!
-//! The files: `writes` decides, `apply` applies, `sessions` opens and ends sessions, `links` handles
+//! The files: `writes` decides, `apply` applies, `sessions` opens sessions, `expiry` ends them, `links` handles
 //! messages between servers, `forwarding` keeps the requests of a learner's clients, `due` answers
 //! those without a transaction, and `service` follows the server's role.
 
@@ -23,8 +23,10 @@ use crate::connection::ClientId;
 use crate::digest_log::DigestLog;
 use crate::effort;
 use crate::events::Pool;
+use crate::expiry::Expiry;
 use crate::forwarding::Forwarding;
 use crate::forwarding::SyncOf;
+use crate::link_delay::LinkDelay;
 use crate::local_sessions::LocalSessions;
 use crate::noted::Noted;
 use crate::output::{Output, Service};
@@ -140,6 +142,7 @@ pub struct Node {
     /// The effort of long writes under way from which on this leader gives no turn.
     pub(crate) room_for_long_writes: usize,
     pub(crate) pace: Pace,
+    pub(crate) link_delay: LinkDelay,
     pub(crate) slow_watchers: SlowWatchers,
     /// The events that several connections still have to send.
     pub(crate) shared_events: Pool,
@@ -151,12 +154,13 @@ pub struct Node {
     pub(crate) revalidations: Revalidations,
     /// When the leader was last told which sessions were heard.
     pub(crate) reported: Time,
+    /// The time from which on this learner reports without waiting for a ping.
+    pub(crate) ping_overdue: Time,
+    /// The sessions of such reports that the next answer repeats, with their timeouts.
+    pub(crate) reported_unasked: BTreeMap<SessionId, i32>,
     /// The epoch in which this server last began to serve.
     pub(crate) served_in: Option<Epoch>,
-    /// No session expires before this time, because a large one has just done so.
-    pub(crate) next_expiry: Time,
-    /// The transaction that ends this large session.
-    pub(crate) large_end: Zxid,
+    pub(crate) expiry: Expiry,
     /// Further sessions to report: heard since then, and not attached to a connection here.
     pub(crate) also_heard: Vec<(SessionId, i32)>,
     /// At a leader: when each learner last reported the sessions that it heard.
@@ -284,15 +288,17 @@ impl Node {
             turns: Turns::default(),
             room_for_long_writes: effort::VERY_LONG,
             pace: Pace::default(),
+            link_delay: LinkDelay::default(),
             slow_watchers: SlowWatchers::default(),
             shared_events: Pool::default(),
             answered_syncs: VecDeque::new(),
             resuming: BTreeMap::new(),
             revalidations: Revalidations::default(),
             reported: now.time,
+            ping_overdue: now.time,
+            reported_unasked: BTreeMap::new(),
             served_in: None,
-            next_expiry: Time(0),
-            large_end: Zxid::ZERO,
+            expiry: Expiry::default(),
             also_heard: Vec::new(),
             reports: BTreeMap::new(),
             last_session: mix(config.seed).cast_signed() & crate::sessions::LOW,
@@ -456,12 +462,11 @@ impl Node {
             Stopping::Finishing(deadline) => Some(deadline),
             Stopping::No | Stopping::Done => None,
         };
-        let expiry = self.clock.next_deadline().filter(|_| leads);
         let own = [
             stops,
             self.peer.next_timeout(),
             leads.then(|| self.reaper.due()),
-            expiry.map(|at| at.max(self.next_expiry)),
+            self.next_expiry().filter(|_| leads),
             self.local.clock.next_deadline().filter(|_| serves),
             (self.service == Service::Paused).then(|| self.paused_since + self.patience()),
             self.pace.next_beat(),

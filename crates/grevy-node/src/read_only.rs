@@ -7,10 +7,10 @@
 
 use crate::clients::Clients;
 use crate::connection::{ClientId, CloseReason, Connect};
+use crate::expiry::AT_ONCE;
 use crate::node::Node;
 use crate::output::{Output, Service};
 use crate::session_clock::SessionClock;
-use crate::sessions::AT_ONCE;
 use crate::time::{Now, Time};
 use crate::watches::Watches;
 use alloc::collections::VecDeque;

@@ -6,6 +6,7 @@
 //! asked, so the follower keeps that.
 
 use crate::clients::Clients;
+use crate::link_delay::PROBE;
 use crate::node::{Node, millis};
 use crate::time::{Now, Time};
 use alloc::boxed::Box;
@@ -177,7 +178,7 @@ impl Node {
         self.peer.send(leader, packet);
     }
 
-    /// Handles the leader's answer whether a session is open. An answer without a question concerns the pace.
+    /// Handles the leader's answer whether a session is open. An answer that no client has asked for concerns a probe or the pace.
     pub(crate) fn session_judged(
         &mut self,
         now: Now,
@@ -186,7 +187,10 @@ impl Node {
         valid: bool,
     ) {
         let Some(asked) = self.revalidations.take_check(session, valid) else {
-            return self.pace.answered(now.time, session);
+            return match session {
+                PROBE => self.probe_answered(now.time, valid),
+                _ => self.pace.answered(now.time, session),
+            };
         };
         let Some(observer) = asked.observer else {
             return self.revalidated(now, clients, session, valid);

@@ -3,6 +3,7 @@
 use crate::clients::Clients;
 use crate::connection::CloseReason;
 use crate::forwarding::Forwarding;
+use crate::link_delay::LinkDelay;
 use crate::node::{ForLearners, Node, Queued, timeouts, written};
 use crate::output::{Output, Service};
 use crate::pace::Pace;
@@ -53,6 +54,8 @@ impl Node {
         self.revalidations.forget_links();
         self.turns = Turns::default();
         self.pace = Pace::default();
+        self.link_delay = LinkDelay::default();
+        self.reported_unasked.clear();
         self.snapshot_for_learners = ForLearners::No;
         self.syncs = 0;
         for queued in &mut self.queue {
@@ -92,6 +95,7 @@ impl Node {
             tree.set_config(text.as_bytes(), Zxid(members.version), now.wall_ms);
         }
         self.rewind_reports();
+        self.expect_ping(now.time);
         let upgrading = self.upgrading(tree);
         let open = timeouts(tree).chain(upgrading);
         let gone = self.clock.restart(open, now.time);

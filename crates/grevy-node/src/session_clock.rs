@@ -13,7 +13,7 @@ mod deadlines;
 use crate::clients::Clients;
 use crate::connection::ClientId;
 use crate::time::Time;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
 use deadlines::Deadlines;
@@ -94,6 +94,8 @@ pub struct SessionClock {
     tick: Duration,
     sessions: BTreeMap<SessionId, Session>,
     deadlines: Deadlines,
+    /// Due sessions that have left the `deadlines` to let others pass, each with its deadline. Some may be heard or closed by now.
+    aside: VecDeque<(Time, SessionId)>,
 }
 
 impl SessionClock {
@@ -103,6 +105,7 @@ impl SessionClock {
             tick: tick.max(Duration::from_millis(1)),
             sessions: BTreeMap::new(),
             deadlines: Deadlines::default(),
+            aside: VecDeque::new(),
         }
     }
 
@@ -229,6 +232,7 @@ impl SessionClock {
         // Building both tables at once takes a fraction of the time, for which all clients wait.
         self.sessions = sessions.map(renew).collect();
         self.deadlines = Deadlines::of(self.sessions.iter().map(|(id, it)| (*id, it.deadline)));
+        self.aside.clear();
         served.retain(|session, _| !self.knows(*session));
         let gone = served.into_iter();
         gone.map(|(session, (client, _))| (session, client))
@@ -308,6 +312,15 @@ impl SessionClock {
         }
     }
 
+    /// Adds `time` to the deadlines of the sessions that the learner behind `link` has reported last.
+    pub(crate) fn put_off_reported_by(&mut self, link: LinkId, time: Duration) {
+        for (id, entry) in &mut self.sessions {
+            if entry.reporter == Some(link) {
+                entry.put_off(*id, entry.deadline + time, &mut self.deadlines);
+            }
+        }
+    }
+
     /// Notes that the session's end has been proposed: it writes nothing more and has no deadline.
     pub fn start_closing(&mut self, session: SessionId) {
         if let Some(entry) = self.sessions.get_mut(&session) {
@@ -367,14 +380,54 @@ impl SessionClock {
         reports: &BTreeMap<LinkId, Time>,
     ) -> Vec<(SessionId, Option<ClientId>)> {
         let mut due = self.due(now, most);
-        due.retain(|(session, client)| {
-            if let Some(heard) = client.and_then(|client| clients.heard(client)) {
-                self.heard(*session, heard);
-            }
-            self.await_report(*session, now, reports);
-            self.is_due(*session, now)
-        });
+        due.retain(|(session, _)| self.stays_due(*session, now, clients, reports));
         due
+    }
+
+    /// Lets later sessions pass a due one, until [`SessionClock::take_aside`] returns it or its client is heard.
+    pub(crate) fn set_aside(&mut self, session: SessionId) {
+        if let Some(entry) = self.sessions.get(&session) {
+            self.deadlines.remove(session, entry.deadline);
+            self.aside.push_back((entry.deadline, session));
+        }
+    }
+
+    /// The deadline that the first session had when it was set aside.
+    pub(crate) fn oldest_aside(&self) -> Option<Time> {
+        self.aside.front().map(|(deadline, _)| *deadline)
+    }
+
+    /// Takes the first session that was set aside and is still unheard. The caller must propose its end.
+    pub(crate) fn take_aside(
+        &mut self,
+        now: Time,
+        clients: &impl Clients,
+        reports: &BTreeMap<LinkId, Time>,
+    ) -> Option<SessionId> {
+        loop {
+            let (_, session) = self.aside.pop_front()?;
+            if self.stays_due(session, now, clients, reports) {
+                return Some(session);
+            }
+        }
+    }
+
+    /// Moves the session's deadline by what was heard or may still be reported. Returns whether the session is due all the same.
+    fn stays_due(
+        &mut self,
+        session: SessionId,
+        now: Time,
+        clients: &impl Clients,
+        reports: &BTreeMap<LinkId, Time>,
+    ) -> bool {
+        if let Some(heard) = self
+            .client(session)
+            .and_then(|client| clients.heard(client))
+        {
+            self.heard(session, heard);
+        }
+        self.await_report(session, now, reports);
+        self.is_due(session, now)
     }
 
     fn is_due(&self, session: SessionId, now: Time) -> bool {

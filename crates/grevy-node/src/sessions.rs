@@ -1,4 +1,4 @@
-//! Opening, resuming and ending sessions. Source: `ZooKeeperServer`, `LearnerSessionTracker`,
+//! Opening and resuming sessions, and the node's timers. Source: `ZooKeeperServer`, `LearnerSessionTracker`,
 //! `LeaderSessionTracker`.
 //!
 //! Only the leader lets sessions expire, by what it hears itself and what learners report. A
@@ -9,12 +9,11 @@ use crate::connection::{ClientId, CloseReason, Connect};
 use crate::effort;
 use crate::forwarding::{Kind, Waiting, sync_request};
 use crate::node::Node;
-use crate::output::{Output, Service};
+use crate::output::Service;
 use crate::request::{Asker, Request};
 use crate::session_clock::Hearing;
 use crate::time::{Now, Time};
 use crate::watches::Watches;
-use alloc::vec::Vec;
 use core::time::Duration;
 use grevy_proto::quorum::Packet;
 use grevy_proto::{Encode, OpCode, ServerId, SessionId};
@@ -23,30 +22,6 @@ use grevy_zab::LinkId;
 
 /// The bits of a session's id below the server's number.
 pub(crate) const LOW: i64 = (1 << 56) - 1;
-
-/// Expired sessions and their ephemeral znodes are ended in one call until there are this many. The
-/// next call follows at once, but others have their turn in between.
-pub(crate) const AT_ONCE: usize = if cfg!(debug_assertions) { 4 } else { 512 };
-/// Number of ephemeral znodes from which on further sessions wait for the end of an expired one. Otherwise,
-/// clients' writes would wait for all sessions that are due together.
-const LARGE: usize = 2_000;
-/// That wait for each znode. Deciding and applying its deletion take about half as long.
-const REST: Duration = Duration::from_micros(2);
-/// Further wait while that end is not applied, and long writes have no room. Ends would pile up on busy servers.
-const LOOK_AGAIN: Duration = Duration::from_millis(5);
-/// Number of watch events in one call from which on the next call waits. Calls could follow each other faster than
-/// their events are sent.
-const SOME_EVENTS: usize = 1_000;
-/// Number of watch events that end a call. Smaller calls would take longer in all: each sends to every watcher.
-const MANY_EVENTS: usize = if cfg!(debug_assertions) {
-    8_000
-} else {
-    128_000
-};
-/// The wait of the next call for each event.
-const EVENT_REST: Duration = Duration::from_nanos(150);
-/// Least time between two searches for the sessions that a learner has heard, for each session. A search takes a tenth of it.
-const REPORT_REST: Duration = Duration::from_micros(2);
 
 /// A client that resumes a session at a learner.
 #[derive(Debug, Clone, Copy)]
@@ -346,62 +321,6 @@ impl Node {
         self.read_only.clock.detach(session, client, heard);
     }
 
-    /// Returns the sessions for the answer to a ping. Each sync may cause a ping, so a learner that has just looked
-    /// through many sessions leaves that to a later answer.
-    pub(crate) fn report(&mut self, now: Now, clients: &impl Clients) -> Vec<(SessionId, i32)> {
-        let sessions = u32::try_from(self.clock.len()).unwrap_or(u32::MAX);
-        let rest = REPORT_REST
-            .saturating_mul(sessions)
-            .min(self.config.tick / 8);
-        let is_recent = self.reported > Time(0) && now.time - self.reported < rest;
-        if is_recent && !self.has_newly_late_observer(now) {
-            return core::mem::take(&mut self.also_heard);
-        }
-        let mut heard = self.heard_sessions(now, clients);
-        heard.extend(self.heard_by_late(now));
-        heard
-    }
-
-    /// Takes the sessions that this learner heard since its last search.
-    fn heard_sessions(&mut self, now: Now, clients: &impl Clients) -> Vec<(SessionId, i32)> {
-        let mut heard = core::mem::take(&mut self.also_heard);
-        let since = self.reported;
-        let is_heard = |client: ClientId, timeout: u32| {
-            let last = clients.last_frame(client).unwrap_or_default();
-            // Clients send something three times per timeout. After a longer silence, frames may
-            // wait unread.
-            let half = Duration::from_millis(u64::from(timeout / 2));
-            last >= since || now.time - last > half && clients.heard(client) >= Some(since)
-        };
-        heard.extend(
-            self.clock
-                .served()
-                .filter(|(_, client, timeout)| is_heard(*client, *timeout))
-                .map(|(session, _, timeout)| (session, i32::try_from(timeout).unwrap_or(i32::MAX))),
-        );
-        self.reported = now.time;
-        heard
-    }
-
-    /// Handles a learner's report of the sessions that it heard.
-    pub(crate) fn sessions_heard(&mut self, now: Now, link: LinkId, heard: &[(SessionId, i32)]) {
-        self.reports.insert(link, now.time);
-        for (session, timeout) in heard {
-            let timeout = Duration::from_millis(u64::try_from(*timeout).unwrap_or(0));
-            self.clock
-                .reported(*session, timeout, link, now.time, &self.reports);
-        }
-    }
-
-    /// Notes that a learner is busy, and that the leader's pings wait behind its work. The learner's report counts as
-    /// only just late, so its sessions go on waiting for the report.
-    pub(crate) fn learner_is_busy(&mut self, now: Now, link: LinkId) {
-        let just_late = self.config.tick + Duration::from_millis(1);
-        if let Some(last) = self.reports.get_mut(&link) {
-            *last = *last + (now.time - *last).saturating_sub(just_late);
-        }
-    }
-
     /// Gives sessions another tick after a pause of unknown length; see [`Node::stood_still_for`].
     pub fn stood_still(&mut self, now: Now) {
         self.make_up_for(Duration::ZERO, now, &|_| None);
@@ -472,57 +391,11 @@ impl Node {
             self.expire_local(now, clients);
         }
         if self.keeps_time() {
+            self.sum_up_delays();
             self.expire(now, tree, clients, events);
             self.reap(now, tree);
         }
         self.follow_up(now);
-    }
-
-    fn expire(
-        &mut self,
-        now: Now,
-        tree: &Tree,
-        clients: &impl Clients,
-        events: impl Fn(SessionId) -> usize,
-    ) {
-        if now.time < self.next_expiry {
-            return;
-        }
-        if self.applied < self.large_end && self.is_full_of_long_writes(tree) {
-            self.next_expiry = now.time + LOOK_AGAIN;
-            return;
-        }
-        // A learner that has lost its leader holds its clients for a while. These need time to come back afterwards.
-        let held = self.patience() + self.config.tick;
-        self.reports
-            .retain(|link, last| self.peer.serves_learner(*link) || now.time - *last < held);
-        let unheard = self
-            .clock
-            .unheard(now.time, AT_ONCE, clients, &self.reports);
-        clients.release();
-        // Events delay the end of a session by a tick at most.
-        let oldest = self.clock.next_deadline();
-        let is_late = oldest.is_some_and(|deadline| now.time > deadline + self.config.tick);
-        let (mut ended, mut told) = (0, 0);
-        for (session, _) in unheard {
-            if ended >= AT_ONCE || told >= MANY_EVENTS {
-                break;
-            }
-            ended += 1 + effort::ephemerals_of(session, tree);
-            told += if is_late { 0 } else { events(session) };
-            self.outputs.push_back(Output::Expired(session));
-            let close = Request::own(session, OpCode::CloseSession, Vec::new());
-            self.decide(now, tree, Asker::Node, &close);
-            self.clock.start_closing(session);
-        }
-        if ended >= LARGE || told >= SOME_EVENTS {
-            let times = |rest: Duration, count: usize| {
-                rest.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX))
-            };
-            let rest = times(REST, ended) + times(EVENT_REST, told);
-            self.next_expiry = now.time + rest.min(self.config.tick / 2);
-            self.large_end = self.queued;
-        }
     }
 
     fn reap(&mut self, now: Now, tree: &Tree) {

@@ -8,12 +8,13 @@
 
 use crate::effort::{self, LONG, VERY_LONG};
 use crate::node::Node;
+use crate::output::Service;
 use crate::request::Request;
 use crate::time::{Now, Time};
 use alloc::collections::VecDeque;
 use core::time::Duration;
-use grevy_proto::SessionId;
 use grevy_proto::quorum::Packet;
+use grevy_proto::{SessionId, Zxid};
 use grevy_tree::Tree;
 use grevy_zab::LinkId;
 
@@ -86,6 +87,15 @@ impl Node {
     /// Whether the long writes under way leave no room for another one.
     pub(crate) fn is_full_of_long_writes(&self, tree: &Tree) -> bool {
         self.long_writes() + self.long_ends(tree) >= self.room_for_long_writes
+    }
+
+    /// Whether this server serves, and long writes of its own clients are still under way. `decided`: the result of
+    /// [`Node::decided`] after the last of these writes.
+    pub fn awaits_own_long_writes(&self, decided: Zxid) -> bool {
+        match self.decides_writes() {
+            true => self.applied < decided,
+            false => self.service == Service::Open && self.forwarding.long_writes() > 0,
+        }
     }
 
     /// The number of turns that may pass until this server has had its own; 1 if it has asked for none.

@@ -29,6 +29,10 @@ const DECIDES_DIALECT: i32 = 1;
 /// The text that follows a snapshot on the wire.
 pub const SNAPSHOT_SIGNATURE: &str = "BenWasHere";
 
+/// The zxid in a learner's [`Packet::Ping`] that reports sessions without answering a ping. Such a report has a type of its
+/// own on the wire. Earlier versions ignore that type, but would take a PING for an answer that confirms their syncs.
+pub const UNASKED: Zxid = Zxid(i64::MIN);
+
 /// A packet between a leader and a learner.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Packet {
@@ -49,7 +53,7 @@ pub enum Packet {
     /// Leader to learner: a ping with the leader's newest proposal. The learner answers with the
     /// sessions that it heard from.
     Ping {
-        /// The zxid of the leader's newest proposal.
+        /// The zxid of the leader's newest proposal, or [`UNASKED`].
         zxid: Zxid,
         /// In an answer: the sessions heard from since the last ping, with their timeouts in ms.
         heard: Option<Vec<(SessionId, i32)>>,
@@ -242,6 +246,7 @@ mod kind {
     pub const LEADER_INFO: i32 = 17;
     pub const ACK_EPOCH: i32 = 18;
     pub const INFORM_AND_ACTIVATE: i32 = 19;
+    pub const UNASKED_REPORT: i32 = 1005;
 }
 
 impl Packet {
@@ -305,7 +310,7 @@ impl Encode for Packet {
             Self::Ping {
                 zxid,
                 heard: Some(heard),
-            } => framed(kind::PING, *zxid, out, |out| {
+            } => framed(kind_of_report(*zxid), *zxid, out, |out| {
                 for (session, timeout) in heard {
                     session.encode(out);
                     timeout.encode(out);
@@ -403,6 +408,13 @@ impl Encode for LearnerInfo {
             }),
             None => bare(kind, zxid, out),
         }
+    }
+}
+
+fn kind_of_report(zxid: Zxid) -> i32 {
+    match zxid {
+        UNASKED => kind::UNASKED_REPORT,
+        _ => kind::PING,
     }
 }
 
@@ -606,6 +618,17 @@ mod tests {
             heard: Some(vec![(SessionId(1), 4000); 10_000]),
         };
         let bytes = report.to_bytes();
+        assert_eq!(Packet::parse(&bytes, 8192), Ok(Some((report, bytes.len()))));
+    }
+
+    #[test]
+    fn an_unasked_report_is_no_ping_on_the_wire() {
+        let report = Packet::Ping {
+            zxid: UNASKED,
+            heard: Some(vec![(SessionId(1), 4000); 10_000]),
+        };
+        let bytes = report.to_bytes();
+        assert_eq!(bytes[..4], 1005i32.to_be_bytes());
         assert_eq!(Packet::parse(&bytes, 8192), Ok(Some((report, bytes.len()))));
     }
 

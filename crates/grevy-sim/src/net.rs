@@ -12,6 +12,8 @@ use std::collections::VecDeque;
 const CALM: [u64; 2] = [200, 200];
 /// The widest window of a link, in bytes.
 const WIDEST: usize = 64 << 10;
+/// Time that one byte takes on a narrow link, in µs.
+const NARROW_BYTE: u64 = 300_000;
 
 /// Number of a link, never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -115,6 +117,8 @@ struct Direction {
     held: bool,
     /// Packets that became due while nothing got through.
     overdue: usize,
+    /// Until this time, bytes arrive one by one; see [`Network::narrow`].
+    narrow_until: Time,
 }
 
 #[derive(Debug)]
@@ -170,6 +174,11 @@ impl Network {
         self.wide = true;
     }
 
+    /// Lets only a few bytes reach `end` in each second, up to the time `until`. Even a ping then takes seconds.
+    pub fn narrow(&mut self, id: LinkId, end: End, until: Time) {
+        self.links[id.0].direction(end).narrow_until = until;
+    }
+
     /// Opens a link from a client.
     pub fn open(&mut self, now: Time) -> LinkId {
         self.open_like(now, LinkStyle::draw)
@@ -218,11 +227,13 @@ impl Network {
             return (0, Vec::new());
         }
         let room = link.room(from);
+        let is_narrow = now < link.direction(from.other()).narrow_until;
         let taken = bytes.len().min(room);
         let mut rest = &bytes[..taken];
         let mut due = Vec::new();
         while !rest.is_empty() {
             let len = match link.style.cut {
+                _ if is_narrow => 1,
                 Cut::Whole => rest.len(),
                 // Cut long writes into larger pieces, to keep the number of events small.
                 Cut::Pieces => 1 + link.random.index(rest.len().min(200)).max(rest.len() / 8),
@@ -357,6 +368,7 @@ impl Link {
         let delay = self.random.around(mean).clamp(10, 2_000_000);
         let direction = self.direction(from.other());
         let at = Time(now.0 + delay).max(direction.last_at);
+        let at = at.max(Time(at.0 + NARROW_BYTE).min(direction.narrow_until));
         direction.last_at = at;
         direction.in_flight.push_back(packet);
         if direction.held {

@@ -102,6 +102,8 @@ pub enum Bug {
     ForgetsLimits,
     /// Answers reads from a half applied transaction.
     ShowsHalves,
+    /// Takes a link for silent while a packet arrives slowly.
+    AwaitsWholePackets,
 }
 
 impl Bug {
@@ -154,6 +156,7 @@ impl Bug {
         Self::ForgetsOldLists,
         Self::ForgetsLimits,
         Self::ShowsHalves,
+        Self::AwaitsWholePackets,
     ];
 
     /// Returns the name for the command line.

@@ -58,7 +58,7 @@ const ALONE: &[(Bug, &[&str])] = &[
 
 /// Bugs of ensembles. `tests/scenes.rs` finds [`Bug::VotesWithoutHistory`],
 /// [`Bug::MistakesHistories`], [`Bug::EndsWithoutAWord`], [`Bug::CountsTheRemoved`], [`Bug::CountsUnwritten`],
-/// [`Bug::ForgetsPauses`], [`Bug::OverlooksUnread`], [`Bug::EndsUnasked`],
+/// [`Bug::ForgetsPauses`], [`Bug::OverlooksUnread`], [`Bug::EndsUnasked`], [`Bug::AwaitsWholePackets`],
 /// [`Bug::DeletesWhatItGivesUp`], [`Bug::GivesUpForEver`], [`Bug::ForgetsChangesMeanwhile`],
 /// [`Bug::RestoresAlone`], [`Bug::ForgetsToConfirm`] and [`Bug::TrustsItself`].
 const ENSEMBLES: &[(Bug, &[&str])] = &[
@@ -288,6 +288,7 @@ fn every_bug_of_an_ensemble_is_found() {
         &Bug::ForgetsToConfirm,
         &Bug::TrustsItself,
         &Bug::ForgetsLimits,
+        &Bug::AwaitsWholePackets,
     ];
     assert_eq!(missing, elsewhere);
 }

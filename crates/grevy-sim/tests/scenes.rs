@@ -237,6 +237,11 @@ fn a_slow_learner_ends_no_session_of_a_live_client() {
 }
 
 #[test]
+fn narrow_links_end_no_session_of_a_live_client() {
+    check_deaf_servers(Deafness::NarrowLinks, Bug::AwaitsWholePackets);
+}
+
+#[test]
 fn the_end_of_an_epoch_ends_no_connection() {
     for seed in 1..=2 * SEEDS {
         let outcome = counter_runs_out(seed);

@@ -242,3 +242,27 @@ fn a_very_large_session_expires_only_when_the_end_of_the_last_one_is_applied() {
     world.advance(Duration::from_millis(10));
     assert_eq!(world.tree.ephemeral_owners().count(), 0);
 }
+
+#[test]
+fn a_small_session_expires_on_time_behind_large_ones() {
+    let (mut world, tick) = with_two_left_sessions(100);
+    let (_, small) = world.connect_for(3 * tick);
+    world.expire(3 * tick);
+    world.expire(tick);
+    assert_eq!(world.expired[1..], [small]);
+}
+
+#[test]
+fn a_large_session_that_is_resumed_while_it_waits_for_its_end_gets_a_new_timeout() {
+    let (mut world, tick) = with_two_left_sessions(100);
+    world.expire(3 * tick);
+    world.sync();
+    let session = world.tree.ephemeral_owners().next().unwrap();
+    let client = world.accept();
+    world.handshake(client, session, session.password(), 2 * tick);
+    let has_expired = [1, 2].map(|ticks| {
+        world.advance(ticks * tick);
+        world.expired.contains(&session)
+    });
+    assert_eq!(has_expired, [false, true]);
+}

@@ -18,6 +18,7 @@ mod limits_of_ensembles;
 mod local_sessions;
 mod looking_back;
 mod moved;
+mod narrow_links;
 mod observer_master;
 mod order;
 mod pace;

@@ -29,7 +29,7 @@ pub fn open(cluster: &mut Cluster, at: usize) -> ClientId {
     client
 }
 
-fn send_very_long_write(cluster: &mut Cluster, at: usize, client: ClientId) {
+pub fn send_very_long_write(cluster: &mut Cluster, at: usize, client: ClientId) {
     send_multi(cluster, at, client, 600_000);
 }
 

@@ -2,7 +2,7 @@
 
 use super::{
     ACKNOWLEDGING_VERSION, DECIDES_DIALECT, Forwarded, LearnerInfo, Packet, PacketError,
-    TAKES_RESTORES, kind,
+    TAKES_RESTORES, UNASKED, kind,
 };
 use crate::acl::Id;
 use crate::ids::{Epoch, ServerId, SessionId, Xid, Zxid};
@@ -118,6 +118,10 @@ impl<'a> Fields<'a> {
                 zxid,
                 heard: data.map(heard).transpose()?,
             },
+            kind::UNASKED_REPORT => Packet::Ping {
+                zxid: UNASKED,
+                heard: Some(heard(bytes)?),
+            },
             // The answer has 8 bytes and a boolean; the question has 8 bytes and a number.
             kind::REVALIDATE if bytes.len() < 12 => Packet::Revalidated {
                 session: SessionId(reader.long()?),
@@ -206,7 +210,7 @@ fn bounded<'a>(
     // Only a transaction can be a restore, and its header must be there to tell.
     let limit = match is_long && matches!(kind, kind::PROPOSAL | kind::INFORM) && len <= LONGEST {
         true => restore::longest(ahead.take(restore::HEADER).map_err(field)?, limit),
-        false if kind == kind::PING => limit.max(REPORT),
+        false if matches!(kind, kind::PING | kind::UNASKED_REPORT) => limit.max(REPORT),
         false => limit,
     };
     match usize::try_from(len) {

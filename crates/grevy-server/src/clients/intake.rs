@@ -102,6 +102,11 @@ impl Intake {
         }
     }
 
+    /// Notes the [time](grevy_node::Node::link_delay) for which writes wait behind other packets between servers.
+    pub(crate) fn set_link_delay(&self, delay: Duration) {
+        self.room.lock().link_delay = delay;
+    }
+
     /// Notes that a long write has come, for which others will wait.
     pub(crate) fn long_write(&self, now: Time) {
         self.room.lock().note_long(now);

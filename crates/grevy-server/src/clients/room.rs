@@ -3,6 +3,7 @@
 //! A fixed room cannot suit all ensembles. Each write waits behind the rooms of all servers, which takes long on busy
 //! processors. Yet far servers and slow disks need much under way. The room therefore shrinks while writes take longer than
 //! an aim, and grows again while they are quicker. The aim allows for the time that a write takes without any queue.
+//! A slow write alone proves no queue. The room shrinks only if processors are busy, or if packets wait between the servers.
 
 use grevy_node::Time;
 use grevy_proto::Epoch;
@@ -17,12 +18,12 @@ const AIM: Duration = Duration::from_millis(12);
 /// The aim is at least this multiple of a sync, and of a write without a queue. Under load, a write also waits for the
 /// sync before its own.
 const TIMES_OWN: u32 = 3;
-/// The room shrinks only while the server uses more than this part of a processor. Otherwise, writes wait for the network or
-/// for a disk, and a smaller room would only waste that time.
+/// While the server uses less than this part of a processor, writes wait for the network or for a disk. A smaller room
+/// would only waste that time, unless a link is narrow.
 const BUSY: f32 = 0.3;
 /// Shortest time over which the use of processors is measured.
 const MEASURED: Duration = Duration::from_millis(20);
-/// Busy writers get a full room through in this time, whatever the aim.
+/// Busy writers get a full room through in this time, whatever the aim, unless a link is narrow.
 const SLOWEST: Duration = Duration::from_millis(500);
 /// Time after a long write in which the room only grows, and after a long read in which the aim is higher. Writes wait
 /// for such a request, however few they are.
@@ -49,6 +50,8 @@ pub(super) struct Room {
     calm_from: Time,
     /// The time that the longest of the recent reads took, and the time until which that counts.
     long_read: (Duration, Time),
+    /// The time for which writes wait behind other packets between servers.
+    pub link_delay: Duration,
     aim: Aim,
     usage: Usage,
 }
@@ -60,6 +63,7 @@ impl Default for Room {
             since: Time(0),
             calm_from: Time(0),
             long_read: (Duration::ZERO, Time(0)),
+            link_delay: Duration::ZERO,
             aim: Aim::default(),
             usage: Usage::default(),
         }
@@ -117,8 +121,10 @@ impl Room {
         let for_aim = aim.div_duration_f32(took);
         let for_rate = took.div_duration_f32(SLOWEST) / self.share;
         let for_work = if busy < BUSY { BUSY / busy } else { 0.0 };
+        // A quarter of the time in its queue keeps a link busy. Writes of followers pass that queue twice.
+        let for_link = took.div_duration_f32(self.link_delay) / 4.0;
         // The root damps the steps, because all servers take theirs at the same time.
-        let step = for_aim.max(for_rate).max(for_work).sqrt();
+        let step = for_aim.max(for_rate.max(for_work).min(for_link)).sqrt();
         let step = match trip.accepted < self.calm_from {
             true => LARGEST_STEP,
             false => step.clamp(0.5, LARGEST_STEP),
@@ -293,6 +299,19 @@ mod tests {
         let took = server.run(30, 50.0, 15.0);
         let rooms_per_second = server.room.share * 1000.0 / took;
         assert!((1.9..2.1).contains(&rooms_per_second), "{rooms_per_second}");
+    }
+
+    #[test]
+    fn a_queue_at_a_narrow_link_shrinks_to_a_quarter_of_the_time_although_processors_are_idle() {
+        let mut server = Server::near();
+        let mut took = 0.0;
+        for _ in 0..40 {
+            server.room.link_delay = Duration::from_secs_f32(server.room.share);
+            took = 300.0 + 1000.0 * server.room.share;
+            server.only_writes = true;
+            server.run(1, took, 0.0);
+        }
+        assert!((395.0..405.0).contains(&took), "{took}");
     }
 
     #[test]

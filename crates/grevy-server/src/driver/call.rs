@@ -142,6 +142,7 @@ impl Shell for Call<'_> {
             if node.slows_writers() {
                 intake.share_pace(node.busy_servers());
             }
+            intake.set_link_delay(node.link_delay());
             intake.pace(now.time, node.slows_writers());
             driver.alarm.set(node.next_timeout());
             driver.ensemble.settled(node, now.time, &driver.metrics);

@@ -56,6 +56,11 @@ impl Events for Driver {
         });
     }
 
+    fn link_flows(&self, link: LinkId) {
+        let now = self.clock.now();
+        self.with_node(|node, clients| node.link_flows(now, clients, link));
+    }
+
     fn snapshot_received(&self, link: LinkId, received: Received) {
         let now = self.clock.now();
         self.with_peers(|peers| {

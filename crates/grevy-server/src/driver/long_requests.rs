@@ -23,6 +23,8 @@ use std::time::{Duration, Instant};
 const BEAT: Duration = Duration::from_millis(1);
 /// After this time for each turn of a round, the next long write is decided in any case, because there may be no leader.
 const PATIENCE: Duration = Duration::from_millis(500);
+/// The patience while this server's last long write is under way. Further ones would pile up before a narrow link or a slow leader.
+const OWN_PATIENCE: Duration = Duration::from_secs(10);
 /// Shortest and longest gap behind a long write while a follower lags. Leaves some [`PATIENCE`] to ask for a turn.
 const GAPS: [Duration; 2] = [Duration::from_millis(100), Duration::from_millis(400)];
 /// That gap for each unit of the write's size: the longest for a multi of 1 MB.
@@ -220,6 +222,8 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
                 after: Some(began),
                 gap: gap_behind(size),
                 round: turn.round,
+                last: decided,
+                is_behind_own: true,
                 strict_until: is_strict.then(|| Instant::now() + took * STRICT),
                 ..Turn::default()
             };
@@ -263,6 +267,10 @@ struct Turn {
     gap: Duration,
     /// The number of turns that may pass until this one is over.
     round: usize,
+    /// The newest transaction after the last long write. At a leader, the write is this one or an earlier one.
+    last: Zxid,
+    /// Whether this server's own long writes were still under way at the last look.
+    is_behind_own: bool,
 }
 
 impl Turn {
@@ -270,7 +278,10 @@ impl Turn {
     /// they pile up before the short ones. Each write of a long line therefore waits anew, and for all turns of a round.
     fn deadline(&self, since: Instant) -> Instant {
         let began = self.after.map_or(since, |after| after.max(since));
-        began + PATIENCE * self.round.max(1) as u32
+        match self.is_behind_own {
+            true => began + OWN_PATIENCE,
+            false => began + PATIENCE * self.round.max(1) as u32,
+        }
     }
 
     /// Whether the write that came at `since` waits for a follower that lags.
@@ -297,6 +308,7 @@ impl Turn {
         let has_turn = node.take_turn(driver.clock.now(), &tree);
         self.round = node.turns_in_round();
         let room = driver.clients.intake.room_for_long_writes();
+        self.is_behind_own = self.is_behind_own && node.awaits_own_long_writes(self.last);
         // Counting looks at all requests under way.
         let under_way = has_turn.then(|| node.long_writes() + node.long_ends(&tree));
         let Some(under_way) = under_way.filter(|effort| *effort < room) else {
@@ -344,6 +356,16 @@ mod tests {
         assert_eq!(turn.deadline(since), at(3500));
         assert_eq!(turn.deadline(at(3010)), at(3510));
         assert_eq!(Turn { round: 7, ..turn }.deadline(since), at(6500));
+    }
+
+    #[test]
+    fn a_write_waits_far_longer_behind_its_own_server_s_last_one() {
+        let turn = Turn {
+            is_behind_own: true,
+            ..Turn::default()
+        };
+        let since = Instant::now();
+        assert_eq!(turn.deadline(since) - since, Duration::from_secs(10));
     }
 
     #[test]

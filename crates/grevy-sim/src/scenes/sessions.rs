@@ -3,10 +3,11 @@
 
 use super::options;
 use super::removal::leader;
+use crate::net::End;
 use crate::planted::Bug;
 use crate::run::{Outcome, play};
 use crate::server::Threads;
-use crate::world::World;
+use crate::world::{Route, World};
 use std::time::Duration;
 
 /// Why servers cannot hear clients.
@@ -18,6 +19,8 @@ pub enum Deafness {
     StarvedWorkers,
     /// A follower serves its clients, but does not report them to the leader.
     SlowLearner,
+    /// The leader's packets take longer than twice the timeout to reach the followers.
+    NarrowLinks,
 }
 
 /// Session timeout in ticks, 2 s in all. Clients leave a silent connection after two thirds of
@@ -31,7 +34,10 @@ pub fn deaf_servers(seed: u64, deafness: Deafness, bug: Option<Bug>) -> Outcome 
     let mut options = options(seed, bug);
     options.timeout_ticks = TIMEOUT_TICKS;
     if let Some(ensemble) = &mut options.ensemble {
-        ensemble.sync_ticks = 20;
+        ensemble.sync_ticks = match deafness {
+            Deafness::NarrowLinks => 40,
+            _ => 20,
+        };
     }
     play(options, |world| {
         world.run_for(Duration::from_secs(2));
@@ -58,6 +64,17 @@ pub fn deaf_servers(seed: u64, deafness: Deafness, bug: Option<Bug>) -> Outcome 
                 if let Some(busiest) = followers.max_by_key(|server| server.sizes().1) {
                     busiest.starved = Some((Threads::Peers, until));
                 }
+            }
+            Deafness::NarrowLinks => {
+                for (link, route) in &world.ctx.routes {
+                    if matches!(route, Route::Servers { .. }) {
+                        world
+                            .ctx
+                            .network
+                            .narrow(*link, End::Client, until + 2 * DEAF);
+                    }
+                }
+                world.run_for(2 * DEAF);
             }
         }
         world.run_for(DEAF + Duration::from_secs(4));

@@ -391,7 +391,14 @@ impl Server {
         }
         let (mut packet, used) = match Packet::parse(&end.unread, FIELD_LIMIT) {
             Ok(Some(read)) => read,
-            Ok(None) => return false,
+            Ok(None) => {
+                if !end.unread.is_empty() && ctx.options.bug != Some(Bug::AwaitsWholePackets) {
+                    self.with_node(ctx, |node, _, connections| {
+                        node.link_flows(now, connections, name_of(link))
+                    });
+                }
+                return false;
+            }
             Err(error) => {
                 let what = format!(
                     "s{} cannot read what s{} sent: {error}",

@@ -97,6 +97,7 @@ impl Leader {
         common.send(link, Packet::Diff(self.agreed_end(common)));
         if let Some(progress) = self.links.get_mut(&link) {
             progress.stage = Stage::CatchesUp { until };
+            progress.missed(entries.iter());
             progress.backlog = entries.into();
         }
         self.send_slice(common, now, link);

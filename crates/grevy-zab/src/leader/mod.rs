@@ -297,6 +297,14 @@ impl Leader {
         }
     }
 
+    /// Notes that data flows between this leader and a learner, whose answers may wait behind that data.
+    pub fn link_flows(&mut self, common: &Common, now: Time, link: LinkId) {
+        if let Some(progress) = self.links.get_mut(&link) {
+            progress.keep_alive(now, common.silence());
+            progress.excuse_while_needed(common.history.committed(), now);
+        }
+    }
+
     /// Handles the end of a connection. A learner that is gone does not help to establish this
     /// leader: its disk may be gone, too, and a leader without a living quorum would lose its role
     /// at once. It counts again after it has come back and acknowledged NEWLEADER anew. Its promise

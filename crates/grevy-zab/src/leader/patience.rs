@@ -1,10 +1,10 @@
 //! Waiting for a quorum that takes long to get the leader's history.
 //!
-//! A large snapshot may take longer than `initLimit`. Another election would not help then: each
-//! attempt would begin the snapshot anew. The time limit of the learner's connection still holds, and
+//! A large snapshot or transaction may take longer than `initLimit`. Another election would not help then: each
+//! attempt would begin the transfer anew. The time limit of the learner's connection still holds, and
 //! ends a transfer that stands still.
 
-use super::progress::{Progress, Stage, Transfer};
+use super::progress::{Progress, Stage};
 use super::{Leader, Phase};
 use crate::common::{Common, RoleEnded};
 use crate::output::Output;
@@ -13,8 +13,8 @@ use alloc::format;
 use grevy_proto::ServerId;
 
 impl Leader {
-    /// Ends the role if no quorum has accepted this leader in time. Grants more time instead while a
-    /// snapshot is on its way that will complete the quorum.
+    /// Ends the role if no quorum has accepted this leader in time. Grants more time instead while
+    /// much data is on its way that will complete the quorum.
     pub(super) fn check_deadline(
         &mut self,
         common: &mut Common,
@@ -35,14 +35,14 @@ impl Leader {
             )));
         }
         let limit = common.timing.init.as_millis();
-        if !self.lacks_only_snapshots(common) || self.stood_still(common, now) {
+        if !self.lacks_only_transfers(common) || self.stood_still(common, now) {
             return Err(RoleEnded(format!(
                 "no quorum accepted this server as leader within {limit} ms (initLimit)"
             )));
         }
         self.deadline = now + common.timing.init;
         common.note(format!(
-            "no client is served until another server has this leader's snapshot; the transfer \
+            "no client is served until another server has this leader's data; the transfer \
              takes longer than {limit} ms (initLimit), and goes on"
         ));
         Ok(())
@@ -64,18 +64,18 @@ impl Leader {
         now > self.next_ping + common.silence()
     }
 
-    /// Whether the quorum is incomplete, and learners that are sent a snapshot will complete it.
-    fn lacks_only_snapshots(&self, common: &Common) -> bool {
+    /// Whether the quorum is incomplete, and learners that are sent much data will complete it.
+    fn lacks_only_transfers(&self, common: &Common) -> bool {
         let supports = |server: ServerId| self.support.contains(&server);
-        let gets_snapshot = |server: ServerId| {
-            self.links.values().any(|learner| {
-                learner.server == Some(server) && learner.transfer == Some(Transfer::Snapshot)
-            })
+        let gets_much = |server: ServerId| {
+            self.links
+                .values()
+                .any(|learner| learner.server == Some(server) && learner.gets_much())
         };
         let members = &common.members;
         self.phase == Phase::Synchronisation
             && !members.is_quorum(supports)
-            && members.is_quorum(|server| supports(server) || gets_snapshot(server))
+            && members.is_quorum(|server| supports(server) || gets_much(server))
     }
 
     /// Keeps the connections of learners that have the history and wait for the others. A learner

@@ -9,6 +9,9 @@ use core::time::Duration;
 use grevy_proto::quorum::LearnerInfo;
 use grevy_proto::{ServerId, Zxid};
 
+/// Bytes of missed transactions that may take as long as a snapshot.
+const MUCH: usize = 1 << 20;
+
 /// Progress of a learner, in the order of events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd)]
 pub(crate) enum Stage {
@@ -63,6 +66,8 @@ pub(crate) struct Progress {
     pub acked: Zxid,
     /// Kind of data that it is being sent to be brought up to date.
     pub transfer: Option<Transfer>,
+    /// Bytes of the transactions that the learner has missed.
+    missed_bytes: usize,
     /// Until when it counts as alive.
     pub deadline: Time,
     /// A transaction that it has not acknowledged, and the start of the time limit for that.
@@ -92,6 +97,7 @@ impl Progress {
             synced_to: Zxid(-1),
             acked: Zxid(-1),
             transfer: None,
+            missed_bytes: 0,
             deadline: now + timing.init + timing.sync,
             oldest: None,
             lag: Some(Duration::ZERO),
@@ -136,7 +142,18 @@ impl Progress {
     /// Notes that it was heard, and may be silent for `silence` again.
     pub fn heard(&mut self, now: Time, silence: Duration) {
         self.traffic.received += 1;
+        self.keep_alive(now, silence);
+    }
+
+    /// Lets the learner be silent for `silence` from now on.
+    pub fn keep_alive(&mut self, now: Time, silence: Duration) {
         self.deadline = self.deadline.max(now + silence);
+    }
+
+    /// Notes transactions that the learner has missed. A later call may name some of them again.
+    pub fn missed<'a>(&mut self, entries: impl Iterator<Item = &'a LogEntry>) {
+        let bytes = entries.map(|entry| entry.bytes.len()).sum();
+        self.missed_bytes = self.missed_bytes.max(bytes);
     }
 
     pub fn pinged(&mut self, round: u64) {
@@ -180,6 +197,22 @@ impl Progress {
             self.lag = Some(lag.min(now - since));
             self.oldest = (zxid < last).then_some((last, now));
         }
+    }
+
+    /// Restarts the time limit for an acknowledgement, because data is still on its way. Does nothing if the proposal is
+    /// `committed`: the learner then serves old data, and its clients are better off at another server.
+    pub fn excuse_while_needed(&mut self, committed: Zxid, now: Time) {
+        if let (Some(_), Some((zxid, since))) = (self.lag, &mut self.oldest)
+            && *zxid > committed
+        {
+            *since = now;
+        }
+    }
+
+    /// Whether the learner is being sent so much history that a narrow link may need longer than `initLimit`.
+    pub fn gets_much(&self) -> bool {
+        self.transfer
+            .is_some_and(|kind| kind == Transfer::Snapshot || self.missed_bytes >= MUCH)
     }
 
     /// Returns a proposal whose acknowledgement takes too long. `limit` is `syncLimit`.

@@ -298,6 +298,7 @@ impl Leader {
             progress.ask_to_acknowledge();
         }
         progress.stage = Stage::Synchronising;
+        progress.missed(common.history.between(after, end));
         progress.synced_to = end;
         progress.acked = Zxid(-1);
         if !progress.observer {

@@ -4,6 +4,7 @@ use super::{MAX_PARKED, Peer, ROOM_PAUSE, Role, Unreachable};
 use crate::output::{LinkId, Output};
 use crate::time::Time;
 use alloc::format;
+use core::time::Duration;
 use grevy_proto::quorum::Packet;
 use grevy_proto::{ServerId, Zxid};
 
@@ -186,6 +187,18 @@ impl Peer {
             serving.heard(common, now, link);
             serving.count_request(link);
         }
+    }
+
+    /// Notes that data flows between this server and a learner, whose answers may wait behind that data.
+    pub fn link_flows(&mut self, now: Time, link: LinkId) {
+        if let Some((serving, common)) = self.serving() {
+            serving.link_flows(common, now, link);
+        }
+    }
+
+    /// The time between two pings of a leader that has this server's settings.
+    pub fn ping_interval(&self) -> Duration {
+        self.common.ping_interval()
     }
 
     /// Answers a ping of the leader's.

@@ -85,6 +85,15 @@ impl Cluster {
         queue.push_back(Message::Bytes(packet.to_bytes()));
     }
 
+    /// Tells the server that a long packet is arriving on each of its links.
+    pub fn flow(&mut self, at: usize) {
+        for link in self.run(at).links.keys().copied().collect::<Vec<_>>() {
+            self.call(at, |node, now, _, clients| {
+                node.link_flows(now, clients, link)
+            });
+        }
+    }
+
     /// Empties the disk of a server that is not running.
     pub fn wipe(&mut self, at: usize) {
         assert!(!self.is_up(at));

@@ -346,6 +346,10 @@ impl Cluster {
         self.servers[at].run.as_ref().unwrap().tree.last_zxid()
     }
 
+    pub fn node(&self, at: usize) -> &Node {
+        &self.servers[at].run.as_ref().unwrap().node
+    }
+
     pub fn long_writes(&self, at: usize) -> usize {
         self.servers[at].run.as_ref().unwrap().node.long_writes()
     }

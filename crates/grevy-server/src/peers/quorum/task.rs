@@ -11,12 +11,15 @@ use grevy_proto::Zxid;
 use grevy_proto::quorum::{Packet, PacketError, Parser};
 use std::io;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tracing::{info, warn};
 
 /// Most bytes that one read takes.
 const READ: usize = 64 << 10;
 /// Most bytes of room that the buffer keeps after a long packet, such as a restore.
 const KEPT: usize = 8 << 20;
+/// Interval in which the node is told that a long packet is still arriving.
+const FLOW: Duration = Duration::from_millis(20);
 
 /// The task of one link.
 pub(super) struct Task {
@@ -74,9 +77,18 @@ impl Task {
     }
 
     async fn receive(&mut self, reader: &mut Reader) -> io::Error {
+        let mut incomplete_since = None;
         loop {
+            let before = self.received.len();
             if let Err(error) = self.handle(reader).await {
                 return error;
+            }
+            let is_incomplete = before > 0 && self.received.len() == before;
+            if !is_incomplete || self.accepted.is_some() {
+                incomplete_since = None;
+            } else if incomplete_since.get_or_insert_with(Instant::now).elapsed() >= FLOW {
+                incomplete_since = Some(Instant::now());
+                self.events.link_flows(self.link.id());
             }
             if let Err(error) = self.read(reader).await {
                 return error;
