@@ -15,6 +15,7 @@ mod pieces;
 mod pings;
 mod replies;
 mod serve;
+mod stale;
 mod tls;
 mod upload;
 

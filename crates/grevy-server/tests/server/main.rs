@@ -23,6 +23,7 @@ mod purging;
 mod restore;
 mod senders;
 mod sessions;
+mod stale;
 mod stuck_disk;
 mod template;
 mod test_server;

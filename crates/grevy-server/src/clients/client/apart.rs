@@ -2,14 +2,15 @@
 //! connections meanwhile. The connection itself is served again afterwards.
 
 use super::cost::{DELETION, LISTED, answer_len, forecast, record};
-use super::frames::Most;
+use super::frames::{Most, PREFIX};
 use super::serve::State;
 use super::{Client, Sent, Serve};
 use crate::clients::word::Word;
 use grevy_node::dialect::SpokenDialect;
 use grevy_node::{Connection, Time, View, effort};
 use grevy_proto::dialect::alone;
-use grevy_proto::{OpCode, SessionId};
+use grevy_proto::request::RequestHeader;
+use grevy_proto::{Decode as _, OpCode, Reader, SessionId};
 use grevy_tree::Tree;
 use std::task::{Context, Poll};
 
@@ -76,6 +77,12 @@ fn removed_below(op: OpCode, frame: &[u8], tree: &Tree) -> usize {
         OpCode::Multi => effort::removed_below(record, tree),
         _ => effort::removed_below(&alone(op, record), tree),
     }
+}
+
+/// Whether the first frame among received bytes is a closeSession.
+fn begins_with_close(bytes: &[u8]) -> bool {
+    let mut frame = Reader::new(bytes.get(PREFIX..).unwrap_or_default());
+    RequestHeader::decode(&mut frame).is_ok_and(|it| it.op == OpCode::CloseSession.wire())
 }
 
 impl Serve {
@@ -157,10 +164,14 @@ impl Client {
     fn handle_apart(&self, since: Time) {
         let at_work = self.at_work.lock();
         let mut bytes = self.wire().handed.take().unwrap_or_default();
-        let asked = self.handle_frames(&bytes, since, Most::OneLong);
-        let handled = asked.handled;
-        self.pass_on(asked, self.shared.clock.time(), true);
-        bytes.drain(..handled);
+        let waits_since = self.in_crowd_since(&self.wire()).unwrap_or(since);
+        // The end of a session is still wanted after its client has left.
+        if begins_with_close(&bytes) || !self.drops_stale(waits_since) {
+            let asked = self.handle_frames(&bytes, since, Most::OneLong);
+            let handled = asked.handled;
+            self.pass_on(asked, self.shared.clock.time(), true);
+            bytes.drain(..handled);
+        }
         let is_over = {
             let mut wire = self.wire();
             wire.is_away = false;

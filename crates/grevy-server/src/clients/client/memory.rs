@@ -67,12 +67,18 @@ impl Client {
         has_waited
     }
 
-    /// Whether a write of so many weighted bytes must wait in line. One that has waited passes.
+    /// Whether a write of so many weighted bytes must wait in line. One that has waited passes, unless it is [stale](super::stale).
     pub(super) fn joins_line(&self, wire: &mut Wire, bytes: usize) -> bool {
+        let intake = &self.shared.clients.intake;
+        if self
+            .in_crowd_since(wire)
+            .is_some_and(|since| self.drops_stale(since))
+        {
+            return true;
+        }
         if wire.has_joined() {
             return self.is_in_line();
         }
-        let intake = &self.shared.clients.intake;
         let all = wire.weigh_under_way(intake) + bytes;
         if Intake::is_light(all) {
             return self.joins_throng(wire);

@@ -1,0 +1,106 @@
+//! Tests long requests whose clients end their streams.
+
+use crate::client::{Client, request_frame};
+use crate::test_server::TestServer;
+use grevy_proto::multi::{MultiOp, encode_multi};
+use grevy_proto::request::SetData;
+use grevy_proto::{Decode as _, ErrorCode, OpCode, Stat, Xid};
+use std::io::Write as _;
+use std::net::Shutdown;
+use std::sync::mpsc;
+use std::time::Duration;
+
+/// Sessions with this timeout have waiting pings answered after 1.5 s.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Returns a multi of 4,000 sets of the root.
+fn long_multi() -> Vec<u8> {
+    let set = MultiOp::SetData(SetData {
+        path: "/".into(),
+        data: None,
+        version: -1,
+    });
+    request_frame(Xid(1), OpCode::Multi, |out| {
+        encode_multi(&vec![set; 4000], out)
+    })
+}
+
+fn send(client: &mut Client, bytes: &[u8]) {
+    client.stream.write_all(bytes).expect("the server takes it");
+}
+
+fn hang_up(client: &Client) {
+    client
+        .stream
+        .shutdown(Shutdown::Write)
+        .expect("an open stream");
+}
+
+/// Sends requests that are held back, and hangs up once they have waited for more than a second.
+fn give_up(client: &mut Client, requests: &[u8]) {
+    send(client, requests);
+    client.send_ping();
+    client.receive();
+    hang_up(client);
+}
+
+/// Counts the sets of the root that have taken effect, once the connection of `gone` has ended.
+fn sets_after(server: &TestServer, gone: Client) -> i32 {
+    gone.wait_for_end();
+    let mut client = Client::connect(server.address);
+    send(&mut client, &Client::get_frame("/"));
+    let reply = client.receive();
+    let stat = reply.last_chunk::<68>().expect("a whole reply");
+    Stat::from_bytes(stat).expect("a Stat").version
+}
+
+#[test]
+fn a_long_request_that_has_not_waited_takes_effect_although_its_client_hangs_up() {
+    let server = TestServer::new("stale-none", "");
+    let mut client = Client::connect(server.address);
+    send(&mut client, &long_multi());
+    hang_up(&client);
+    assert_eq!(sets_after(&server, client), 4000);
+}
+
+#[test]
+fn a_long_request_that_is_given_up_is_dropped_unless_it_ends_the_session() {
+    let server = TestServer::new("stale-long", "");
+    let connect = || Client::connect_for(server.address, TIMEOUT);
+    let (mut patient, mut gone, mut closing) = (connect(), connect(), connect());
+    closing.create("/many", b"", 0);
+    closing.create_all_with("/many", (0..2000).map(|it| it.to_string()), 1);
+    let (go_on, blocked) = mpsc::channel::<()>();
+    let block = Box::new(move || _ = blocked.recv());
+    server.parts.serving.node.do_apart(block, false, 0);
+    send(&mut patient, &long_multi());
+    give_up(
+        &mut gone,
+        &[long_multi(), Client::set_frame("/", b"later")].concat(),
+    );
+    give_up(
+        &mut closing,
+        &request_frame(Xid(1), OpCode::CloseSession, |_| {}),
+    );
+    drop(go_on);
+    patient.receive();
+    closing.wait_for_end();
+    assert_eq!(sets_after(&server, gone), 4000);
+    assert_eq!(connect().get("/many/0"), ErrorCode::NoNode);
+}
+
+#[test]
+fn a_large_write_that_is_given_up_in_a_crowd_is_dropped() {
+    let server = TestServer::new("stale-large", "");
+    let [mut gone, mut patient] = [(); 2].map(|()| Client::connect_for(server.address, TIMEOUT));
+    let intake = &server.parts.serving.clients.intake;
+    // Fills the room, in which a single byte becomes free later.
+    intake.reserve(32 << 20);
+    let write = Client::set_frame("/", &vec![0; 500_000]);
+    give_up(&mut gone, &write);
+    send(&mut patient, &write);
+    server.wait_until(|| intake.waiting() == 2, "both writes wait");
+    intake.give_back(1);
+    patient.receive();
+    assert_eq!(sets_after(&server, gone), 1);
+}
