@@ -129,6 +129,8 @@ catalog! {
     counter connection_requests = "connection_request_count";
     /// Connections that the client closed without closing its session.
     counter connections_dropped = "connection_drop_count";
+    /// Long requests that were dropped because they had to wait, and their client hung up.
+    counter stale_requests_dropped = "stale_requests_dropped";
     /// Connections closed because the client requested no session in time.
     counter sessionless_connections_expired = "sessionless_connections_expired";
     /// Connections closed because the server was not serving.

@@ -120,7 +120,6 @@ pub const UNCOUNTED: &[Group] = &[
             summary("connection_token_deficit"),
             counter("throttled_ops"),
             counter("stale_requests"),
-            counter("stale_requests_dropped"),
             counter("stale_replies"),
             advanced("request_throttle_queue_time_ms"),
             counter("request_throttle_wait_count"),

@@ -23,6 +23,7 @@ mod purging;
 mod restore;
 mod senders;
 mod sessions;
+#[cfg(target_os = "linux")]
 mod stale;
 mod stuck_disk;
 mod template;

@@ -103,4 +103,8 @@ fn a_large_write_that_is_given_up_in_a_crowd_is_dropped() {
     intake.give_back(1);
     patient.receive();
     assert_eq!(sets_after(&server, gone), 1);
+    server.wait_until(
+        || intake.bytes() == (32 << 20) - 1,
+        "both have given their room back",
+    );
 }

@@ -19,8 +19,8 @@ pub(super) struct Download {
     began: Time,
     /// Bytes that the socket has yet to take. Negative if the socket has taken so many later bytes.
     left: i64,
-    /// Whether the socket has taken the whole answer quickly.
-    was_quick: bool,
+    /// The time at which the socket last took a part of the answer.
+    pub moved: Time,
 }
 
 impl Download {
@@ -32,7 +32,7 @@ impl Download {
                 len: u32::try_from(answers).unwrap_or(u32::MAX),
                 began: now(),
                 left: unsent as i64,
-                was_quick: false,
+                moved: self.moved,
             };
         }
     }
@@ -40,15 +40,15 @@ impl Download {
     /// Notes that the socket has taken so many bytes.
     #[inline]
     pub fn sent(&mut self, bytes: usize, now: impl FnOnce() -> Time) {
-        if (1..=bytes as i64).contains(&self.left) {
-            self.was_quick = now() - self.began <= QUICK;
+        if self.left > 0 && bytes > 0 {
+            self.moved = now();
         }
         self.left -= bytes as i64;
     }
 
     /// Whether an answer of so many bytes is likely to leave quickly. A far shorter one may only have fitted into the socket.
     pub fn is_quick_for(&self, bytes: usize) -> bool {
-        self.was_quick && bytes / 4 <= self.len as usize
+        self.left <= 0 && self.moved - self.began <= QUICK && bytes / 4 <= self.len as usize
     }
 
     /// Whether nothing behind the answer has reached the client. `in_socket` returns the bytes that are not acknowledged.
@@ -85,7 +85,8 @@ mod tests {
     fn events_that_arrive_behind_a_long_answer_are_no_part_of_the_download() {
         let mut download = after(&[(900, 10)]);
         assert!(download.is_last_delivered(|| Some(0)));
-        download.sent(100, || Time(0));
+        download.sent(100, || Time(99_000));
+        assert_eq!(download.moved, Time(10_000));
         let is_last = [5000, 50, 0].map(|bytes| download.is_last_delivered(|| Some(bytes)));
         assert_eq!(is_last, [true, false, false]);
         assert!(!after(&[(9, 10)]).is_last_delivered(|| Some(9000)));

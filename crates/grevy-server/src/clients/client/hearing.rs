@@ -40,7 +40,7 @@ impl Client {
         if unreceived >= CLOGGED {
             heard = heard.max(self.alive_without_pings(&mut wire));
         }
-        heard = heard.max(self.alive_by_download(&wire).unwrap_or_default());
+        heard = heard.max(self.alive_by_download(&wire).unwrap_or(wire.download.moved));
         wire.unreceived = (heard, unreceived);
         heard
     }

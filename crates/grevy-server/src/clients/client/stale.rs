@@ -19,11 +19,11 @@ const END: PollFlags = PollFlags::RDHUP;
 const END: PollFlags = PollFlags::HUP;
 
 impl Client {
-    /// The time at which the next request first needed a pass, if others wait, too. A slow upload alone is no wait.
+    /// The time at which the next request first needed a pass, if others wait, too. On a calm server, a slow upload is no wait.
     #[inline]
     pub(super) fn in_crowd_since(&self, wire: &Wire) -> Option<Time> {
         let (kind, since) = wire.upload?;
-        let is_crowded = kind == Kind::Write && self.shared.clients.intake.is_crowded()
+        let is_crowded = kind == Kind::Write && self.shared.clients.intake.waiting() > 0
             || self.shared.backlog.uploads(kind).waiting() > 0;
         is_crowded.then_some(since)
     }
@@ -35,6 +35,7 @@ impl Client {
             && rustix::event::poll(&mut socket, Some(&Timespec::default())) == Ok(1);
         if is_stale {
             self.shared.metrics.connections_dropped.add(1);
+            self.shared.metrics.stale_requests_dropped.add(1);
             self.abort();
         }
         is_stale
