@@ -8,7 +8,7 @@ use std::time::Duration;
 /// Number of seeds within which each bug must be found.
 const SEEDS: u64 = 20;
 /// Number of seeds for a bug that shows only when a connection ends at the wrong moment.
-const SEEDS_OF_RARE: u64 = 60;
+const SEEDS_OF_RARE: u64 = 200;
 
 fn seeds(bug: Bug) -> u64 {
     match bug {

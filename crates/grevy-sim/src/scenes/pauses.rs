@@ -114,6 +114,7 @@ fn judge(world: &mut World, absences: &[Absence]) {
         if let Some(at) = conversation.closed
             && !is_finished(conversation)
             && !was_away(at)
+            && !(absences.is_empty() && ends_at_sync(conversation))
             && !in_vain.contains(&conversation.link)
         {
             found.push(format!(
@@ -139,7 +140,7 @@ fn judge(world: &mut World, absences: &[Absence]) {
             }
         }
     }
-    found.extend(unanswered(world));
+    found.extend(unanswered(world, absences));
     world.ctx.counts.check("L2");
     for what in found {
         world.ctx.history.violate("L2", what);
@@ -147,7 +148,7 @@ fn judge(world: &mut World, absences: &[Absence]) {
 }
 
 /// Returns requests that reached a server and were never answered.
-fn unanswered(world: &World) -> Vec<String> {
+fn unanswered(world: &World, absences: &[Absence]) -> Vec<String> {
     let history = &world.ctx.history;
     let mut found = Vec::new();
     for heard in history.heard.iter().filter(|heard| heard.xid > 0) {
@@ -156,16 +157,13 @@ fn unanswered(world: &World) -> Vec<String> {
             continue;
         };
         // Requests on open connections may still be answered.
-        if conversation.closed.is_none() || is_finished(conversation) {
+        if conversation.closed.is_none()
+            || is_finished(conversation)
+            || absences.is_empty() && ends_at_sync(conversation)
+        {
             continue;
         }
-        let answers =
-            |frame: &Frame| matches!(frame, Frame::Reply { xid, .. } if *xid == heard.xid);
-        if !conversation
-            .received
-            .iter()
-            .any(|(_, frame)| answers(frame))
-        {
+        if !is_answered(conversation, heard.xid) {
             found.push(format!(
                 "request {} of client {} reached a server and was never answered",
                 heard.xid, conversation.client
@@ -173,6 +171,19 @@ fn unanswered(world: &World) -> Vec<String> {
         }
     }
     found
+}
+
+/// Whether the first unanswered request is a sync. A leader that steps down cannot confirm a sync, and ends the
+/// connection rather than answer the reads behind that sync.
+fn ends_at_sync(conversation: &Conversation) -> bool {
+    let mut requests = conversation.sent.iter().filter(|sent| sent.xid > 0);
+    let first = requests.find(|sent| !is_answered(conversation, sent.xid));
+    first.is_some_and(|sent| matches!(sent.operation, Operation::Sync(_)))
+}
+
+fn is_answered(conversation: &Conversation, request: i32) -> bool {
+    let mut received = conversation.received.iter();
+    received.any(|(_, frame)| matches!(frame, Frame::Reply { xid, .. } if *xid == request))
 }
 
 /// Whether the client has closed the session.
