@@ -173,12 +173,16 @@ fn unanswered(world: &World, absences: &[Absence]) -> Vec<String> {
     found
 }
 
-/// Whether the first unanswered request is a sync. A leader that steps down cannot confirm a sync, and ends the
-/// connection rather than answer the reads behind that sync.
+/// Whether the first unanswered request is a sync before a read. A leader that steps down cannot confirm a sync, and ends the
+/// connection rather than answer the read.
 fn ends_at_sync(conversation: &Conversation) -> bool {
     let mut requests = conversation.sent.iter().filter(|sent| sent.xid > 0);
     let first = requests.find(|sent| !is_answered(conversation, sent.xid));
-    first.is_some_and(|sent| matches!(sent.operation, Operation::Sync(_)))
+    let operations = [first, requests.next()].map(|sent| sent.map(|it| &it.operation));
+    matches!(
+        operations,
+        [Some(Operation::Sync(_)), Some(Operation::Read { .. })]
+    )
 }
 
 fn is_answered(conversation: &Conversation, request: i32) -> bool {
