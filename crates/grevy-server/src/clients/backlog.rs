@@ -17,6 +17,7 @@
 use super::fair_line::FairLine;
 use super::logins::Logins;
 use super::received::Received;
+use super::socket_memory::SocketMemory;
 use super::uploads::{Kind, Uploads};
 use grevy_node::{ClientId, Time};
 use parking_lot::{Mutex, MutexGuard};
@@ -77,6 +78,8 @@ pub struct Backlog {
     pub(super) received: Received,
     /// The logins of all connections.
     pub(super) logins: Logins,
+    /// The memory that the system keeps for their sockets.
+    pub(crate) sockets: SocketMemory,
 }
 
 impl Default for Backlog {
@@ -110,6 +113,7 @@ impl Backlog {
             // Together with the passes, this stays below the amount from which on waiting clients are disconnected.
             received: Received::within((most / 4).min(limit / 4 * 3)),
             logins: Logins::within(most / 4),
+            sockets: SocketMemory::new(memory),
         }
     }
 

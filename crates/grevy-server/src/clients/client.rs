@@ -25,6 +25,7 @@ pub use tls::Protocol;
 use crate::clients::backlog::{Held, LARGE_OUTPUT};
 use crate::clients::intake::Intake;
 use crate::clients::shared::Shared;
+use crate::clients::socket_memory::{Buffers, Output};
 use crate::clients::uploads::Kind;
 use crate::load::Asker;
 use grevy_node::connection::CloseReason;
@@ -94,6 +95,7 @@ pub struct Wire {
     /// Memory taken up because the client does not read, or has sent only a part of a request.
     pub held: Held,
     download: download::Download,
+    buffers: Buffers,
     /// Weighted bytes of its requests under way, as counted for all clients; see [`Intake`].
     pub under_way: usize,
     /// Weighted bytes of its next write, if that waits in line or has room reserved; see [`Intake`].
@@ -145,6 +147,7 @@ impl Wire {
             sent: 0,
             held: Held::default(),
             download: download::Download::default(),
+            buffers: Buffers::default(),
             under_way: 0,
             next_write: 0,
             in_throng: 0,
@@ -499,6 +502,15 @@ impl Client {
         let before = wire.unsent();
         let answers = wire.conn.unsent_answers().saturating_sub(wire.sent);
         wire.download.begin(before, answers, now);
+        // Other threads may still try to send when the task has ended.
+        if !wire.is_over {
+            let output = Output {
+                bytes: before,
+                answers,
+            };
+            let sockets = &self.shared.backlog.sockets;
+            wire.buffers.prepare(sockets, self.id, &self.socket, output);
+        }
         let sent = match &mut wire.tls {
             Some(tls) => {
                 tls.save_memory(self.shared.backlog.is_short());
@@ -508,7 +520,9 @@ impl Client {
         };
         let taken = before.saturating_sub(wire.unsent());
         wire.download.sent(taken, now);
-        if sent.map_err(|error| error.kind())? == Sent::Some {
+        let is_full = sent.map_err(|error| error.kind())? == Sent::Some;
+        wire.buffers.sent(taken, is_full);
+        if is_full {
             wire.held.socket_is_full(taken > 0, now());
             if parts {
                 self.cork(false);

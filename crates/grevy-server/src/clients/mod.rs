@@ -21,6 +21,7 @@ pub mod refusals;
 mod room;
 mod rush;
 pub mod shared;
+mod socket_memory;
 mod throng;
 mod trickle;
 mod unsent;

@@ -24,6 +24,7 @@ use grevy_tls::Tls;
 use grevy_tree::watch::WatcherId;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 use tokio::runtime::Handle;
 
 /// The state that the threads which serve clients share. They touch nothing else.
@@ -120,6 +121,15 @@ impl Shared {
         intake.waiting() + intake.throng.waiting() + self.backlog.uploads(Kind::Write).waiting()
     }
 
+    /// Takes back the room that sockets no longer need, until the server stops.
+    pub(crate) async fn collect_loans(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            let still_owes = |id: &ClientId| self.clients.get(*id).is_some_and(|it| it.repay());
+            self.backlog.sockets.collect(self.clock.time(), still_owes);
+        }
+    }
+
     /// Cleans up after a connection's task has ended.
     pub fn client_ended(&self, client: &Client) {
         // Bytes may have come after the last whole request.
@@ -132,6 +142,7 @@ impl Shared {
             client.leave_line(&mut wire);
             wire.held.output(&self.backlog, 0, 0);
             wire.held.shared(&self.backlog, 0);
+            client.end_buffers(&mut wire);
             self.backlog.logins.end(&mut wire.logins);
             if wire.handed.take().is_some() || !wire.is_away {
                 wire.held.input(&self.backlog, 0);

@@ -243,6 +243,7 @@ pub fn memory(parts: &Parts) -> Vec<(&'static str, u64)> {
         ),
         ("watches", watches * WATCH),
         ("unread_answers", parts.serving.backlog.used().0 as u64),
+        ("sockets", parts.serving.backlog.sockets.lent() as u64),
     ]
 }
 

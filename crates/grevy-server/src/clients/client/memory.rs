@@ -216,6 +216,21 @@ impl Client {
         }
     }
 
+    /// Gives back the room that the socket no longer needs. Returns whether a loan may remain.
+    pub(in crate::clients) fn repay(&self) -> bool {
+        let Some(mut wire) = self.wire.try_lock() else {
+            return true;
+        };
+        wire.buffers
+            .repay(&self.shared.backlog.sockets, &self.socket)
+    }
+
+    /// Gives back the room of the socket at the connection's end.
+    pub(in crate::clients) fn end_buffers(&self, wire: &mut Wire) {
+        let (sockets, now) = (&self.shared.backlog.sockets, self.shared.clock.time());
+        wire.buffers.end(sockets, &self.socket, now);
+    }
+
     /// Counts the memory of the connection's logins after a new one. Closes the connection if these have no room.
     pub(super) fn count_logins(&self, wire: &mut Wire) {
         let logins = &self.shared.backlog.logins;

@@ -424,6 +424,7 @@ impl Serve {
             if self.state == State::Draining {
                 return Poll::Ready(Ok(()));
             }
+            self.limit_input(received);
             let now = self.client.shared.clock.time();
             self.client.received.store(now.0, Ordering::Relaxed);
             Poll::Ready(match self.client.protocol {

@@ -9,6 +9,9 @@ use std::io;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 
+/// Bytes at once from which on the system may begin to enlarge a socket's buffer.
+const BULK: usize = 16 << 10;
+
 impl Serve {
     /// Counts the buffer of the unhandled bytes among those of all connections.
     #[inline]
@@ -26,6 +29,19 @@ impl Serve {
     pub(super) fn most_to_receive(&self) -> usize {
         let missing = || self.unfinished().map_or(0, |(_, it)| it.len - it.received);
         self.client.shared.backlog.received.most(missing)
+    }
+
+    /// Limits the socket's buffer for input if the client sends much. So many bytes have just been `received`.
+    #[inline]
+    pub(super) fn limit_input(&self, received: usize) {
+        let client = &*self.client;
+        // The thread for long requests may hold the connection's lock.
+        if received + client.buffered.load(Ordering::Relaxed) >= BULK
+            && let Some(mut wire) = client.wire.try_lock()
+        {
+            wire.buffers
+                .limit_input(&client.shared.backlog.sockets, &client.socket);
+        }
     }
 
     fn unfinished(&self) -> Option<(Kind, Upload)> {
