@@ -32,7 +32,7 @@ mod unsent;
 mod watching;
 mod writing;
 
-pub use buffer::OutputBuffer;
+pub use buffer::{Chunk, OutputBuffer};
 pub use handshake::Connect;
 pub use pings::is_ping;
 pub use reason::CloseReason;

@@ -274,7 +274,7 @@ impl Server {
         tasks.spawn(balance::run(self.parts.clone()));
         tasks.spawn(progress::run(self.parts.clone()));
         tasks.spawn(driver.clone().watch_for_stalls());
-        tasks.spawn(serving.clone().collect_loans());
+        tasks.spawn(crate::clients::upkeep::run(serving.clone()));
         tasks.spawn(timer::run(driver.clone()));
         tasks.spawn(timer::enforce_deadlines(driver.clone(), serving.clone()));
         if !driver.is_alone() {

@@ -33,6 +33,18 @@ struct Earlier {
 enum Piece {
     Own(Vec<u8>),
     Shared(Arc<SharedFrames>),
+    /// Bytes that were [compared](OutputBuffer::compare) in vain.
+    Unique(Box<[u8]>),
+    Equal(Arc<[u8]>),
+}
+
+/// The result of comparing the start of some output with the output of other connections.
+#[derive(Debug)]
+pub enum Chunk {
+    /// So many bytes stay with the connection.
+    Unique(usize),
+    /// These bytes equal the start, and replace it.
+    Equal(Arc<[u8]>),
 }
 
 impl Piece {
@@ -40,6 +52,17 @@ impl Piece {
         match self {
             Self::Own(bytes) => bytes,
             Self::Shared(frames) => frames.bytes(),
+            Self::Unique(bytes) => bytes,
+            Self::Equal(bytes) => bytes,
+        }
+    }
+
+    /// Bytes of the connection's own memory, and bytes that are shared.
+    fn sizes(&self) -> (usize, usize) {
+        match self {
+            Self::Own(bytes) => (bytes.capacity(), 0),
+            Self::Unique(bytes) => (bytes.len(), 0),
+            Self::Shared(_) | Self::Equal(_) => (0, self.bytes().len()),
         }
     }
 }
@@ -47,10 +70,9 @@ impl Piece {
 impl Earlier {
     fn push(&mut self, piece: Piece) {
         self.len += piece.bytes().len();
-        match &piece {
-            Piece::Own(bytes) => self.own += bytes.capacity(),
-            Piece::Shared(frames) => self.shared += frames.bytes().len(),
-        }
+        let (own, shared) = piece.sizes();
+        self.own += own;
+        self.shared += shared;
         self.pieces.push_back(piece);
     }
 
@@ -60,12 +82,34 @@ impl Earlier {
         if len > most {
             return None;
         }
-        self.len -= len;
-        match self.pieces.pop_front()? {
-            Piece::Own(bytes) => self.own -= bytes.capacity(),
-            Piece::Shared(_) => self.shared -= len,
-        }
+        let piece = self.pieces.pop_front()?;
+        self.subtract(&piece);
         Some(len)
+    }
+
+    fn subtract(&mut self, piece: &Piece) {
+        self.len -= piece.bytes().len();
+        let (own, shared) = piece.sizes();
+        self.own -= own;
+        self.shared -= shared;
+    }
+
+    /// The pieces at the end that are neither shared nor compared, last first.
+    fn uncompared(&self) -> impl Iterator<Item = &Piece> {
+        let pieces = self.pieces.iter().rev();
+        pieces.take_while(|it| matches!(it, Piece::Own(_)))
+    }
+
+    /// Removes the uncompared pieces, and returns their bytes with the `tail` behind them.
+    fn take_uncompared(&mut self, tail: Vec<u8>) -> Vec<u8> {
+        let kept = self.pieces.len() - self.uncompared().count();
+        let taken = self.pieces.split_off(kept);
+        if taken.is_empty() {
+            return tail;
+        }
+        taken.iter().for_each(|piece| self.subtract(piece));
+        let all: Vec<_> = taken.iter().map(Piece::bytes).chain([&tail[..]]).collect();
+        all.concat()
     }
 }
 
@@ -125,6 +169,31 @@ impl OutputBuffer {
         dropped
     }
 
+    /// Number of bytes at the end that are neither shared nor [compared](Self::compare).
+    pub fn uncompared(&self) -> usize {
+        let pieces = self.earlier.iter().flat_map(|it| it.uncompared());
+        pieces.map(|it| it.bytes().len()).sum::<usize>() + self.tail.len()
+    }
+
+    /// Cuts the [uncompared](Self::uncompared) bytes into chunks. `next` gets the rest and returns its first chunk, which is not empty.
+    /// With `None`, the rest becomes the tail.
+    pub fn compare(&mut self, mut next: impl FnMut(&[u8]) -> Option<Chunk>) {
+        let earlier = self.earlier.get_or_insert_default();
+        let bytes = earlier.take_uncompared(core::mem::take(&mut self.tail));
+        let mut rest = &bytes[..];
+        while let Some(chunk) = next(rest) {
+            let piece = match chunk {
+                Chunk::Unique(len) => Piece::Unique(rest[..len].into()),
+                Chunk::Equal(bytes) => Piece::Equal(bytes),
+            };
+            debug_assert!(rest.starts_with(piece.bytes()));
+            rest = &rest[piece.bytes().len()..];
+            earlier.push(piece);
+        }
+        self.tail = rest.to_vec();
+        self.earlier.take_if(|it| it.pieces.is_empty());
+    }
+
     /// Copies all pieces into the tail, and returns the tail.
     pub(super) fn joined(&mut self) -> &mut Vec<u8> {
         if self.earlier.is_some() {
@@ -154,12 +223,12 @@ impl OutputBuffer {
         self.tail.extend_from_slice(bytes);
     }
 
-    /// Appends another buffer, whose shared pieces stay shared.
+    /// Appends another buffer, whose shared events stay shared.
     pub(super) fn append(&mut self, other: Self) {
         for piece in other.earlier.into_iter().flat_map(|it| it.pieces) {
             match piece {
-                Piece::Own(bytes) => self.copy(&bytes),
                 Piece::Shared(frames) => self.share(frames),
+                other => self.copy(other.bytes()),
             }
         }
         self.copy(&other.tail);
@@ -217,6 +286,20 @@ mod tests {
         (0..10).for_each(|_| buffer.copy(b"event"));
         assert!(buffer.memory() < 1_001_000);
         assert_eq!(buffer.joined()[999_999..][..6], *b"\x07event");
+    }
+
+    #[test]
+    fn only_own_bytes_at_the_end_are_compared_and_all_keep_their_order() {
+        let mut buffer = mixed();
+        (0..200).for_each(|number| buffer.copy(&[number; 1000]));
+        let before = buffer.pieces().collect::<Vec<_>>().concat();
+        assert_eq!(buffer.uncompared(), 200_001);
+        buffer.compare(|rest| match rest[0] {
+            b'h' => Some(Chunk::Unique(1)),
+            _ => Some(Chunk::Equal(rest.get(..199_000)?.into())),
+        });
+        assert_eq!((buffer.uncompared(), buffer.shared_len()), (1000, 199_005));
+        assert!(buffer.memory() < 1500 && *buffer.joined() == before);
     }
 
     #[test]

@@ -63,7 +63,7 @@ pub struct Backlog {
     output: AtomicUsize,
     /// Connections that have a part of these.
     with_output: AtomicUsize,
-    /// Bytes of shared events, counted for each connection. They take time to send, but hardly any memory.
+    /// Bytes of shared output, counted for each connection. They take time to send, but hardly any memory.
     shared: AtomicUsize,
     connections: AtomicUsize,
     /// Connections that wait for room for a long answer, each with its expected bytes.
@@ -130,8 +130,12 @@ impl Backlog {
     /// Whether so many unsent bytes of one client are a reason to slow down the writers that add more. Few are enough
     /// if all clients together have much output.
     pub(crate) fn is_much(&self, unsent: usize) -> bool {
-        let all = || self.output.load(Ordering::Relaxed) + self.shared.load(Ordering::Relaxed);
-        unsent > MUCH || unsent > SMALL && all() > self.short() / 2
+        unsent > MUCH || unsent > SMALL && self.has_much_output()
+    }
+
+    /// Whether all clients together have much output. Shared bytes count for each of them.
+    pub(super) fn has_much_output(&self) -> bool {
+        self.output.load(Ordering::Relaxed) + self.shared.load(Ordering::Relaxed) > self.short() / 2
     }
 
     /// The bytes that slow clients take up, and the most that they may.
@@ -211,7 +215,7 @@ impl Backlog {
     }
 
     /// Whether memory is used up, and not because of unfinished requests.
-    fn has_too_much_output(&self) -> bool {
+    pub(super) fn has_too_much_output(&self) -> bool {
         self.exceeds(self.limit) && self.output.load(Ordering::Relaxed) > self.limit
     }
 
@@ -234,7 +238,7 @@ pub struct Held {
     output: usize,
     /// Answers to accepted reads that are not made yet.
     expected: usize,
-    /// Events that wait to be sent, and are shared with other connections.
+    /// Output that waits to be sent, and is shared with other connections.
     shared: usize,
     input: usize,
     /// When the client last took or sent something while memory was taken up for it.
@@ -280,7 +284,7 @@ impl Held {
         self.count(backlog, before);
     }
 
-    /// Records how many bytes of shared events wait to be sent.
+    /// Records how many bytes of shared output wait to be sent.
     pub(crate) fn shared(&mut self, backlog: &Backlog, bytes: usize) {
         let before = std::mem::replace(&mut self.shared, counted(bytes));
         if self.shared != before {

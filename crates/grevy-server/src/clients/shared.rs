@@ -24,7 +24,6 @@ use grevy_tls::Tls;
 use grevy_tree::watch::WatcherId;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 use tokio::runtime::Handle;
 
 /// The state that the threads which serve clients share. They touch nothing else.
@@ -119,15 +118,6 @@ impl Shared {
     pub(crate) fn writers_in_line(&self) -> usize {
         let intake = &self.clients.intake;
         intake.waiting() + intake.throng.waiting() + self.backlog.uploads(Kind::Write).waiting()
-    }
-
-    /// Takes back the room that sockets no longer need, until the server stops.
-    pub(crate) async fn collect_loans(self: Arc<Self>) {
-        loop {
-            tokio::time::sleep(Duration::from_millis(500)).await;
-            let still_owes = |id: &ClientId| self.clients.get(*id).is_some_and(|it| it.repay());
-            self.backlog.sockets.collect(self.clock.time(), still_owes);
-        }
     }
 
     /// Cleans up after a connection's task has ended.

@@ -96,7 +96,8 @@ pub struct Buffers {
     content: u32,
     loan: u32,
     has_limit: bool,
-    is_full: bool,
+    /// Whether the socket has refused output at the last attempt.
+    pub is_full: bool,
     /// Whether the buffer for input may grow; `None` until the client sends much.
     may_grow: Option<bool>,
 }

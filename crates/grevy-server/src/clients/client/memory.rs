@@ -6,6 +6,7 @@
 
 use super::{Client, Wire};
 use crate::clients::backlog::LARGE_OUTPUT;
+use crate::clients::equal_output::{EqualOutput, may_shrink};
 use crate::clients::intake::Intake;
 use crate::clients::unsent::{has_window, unsent};
 use crate::clients::{throng, trickle};
@@ -14,6 +15,13 @@ use grevy_node::connection::{CloseReason, OutputBuffer};
 use rustix::event::{PollFd, PollFlags, Timespec};
 use std::sync::atomic::Ordering;
 use std::time::Instant;
+
+impl Wire {
+    /// Whether output waits for the client, and has yet to be compared with that of others.
+    fn awaits_merge(&mut self) -> bool {
+        self.buffers.is_full && may_shrink(self.conn.buffer())
+    }
+}
 
 impl Client {
     /// Whether the next request waits in line until others are answered.
@@ -194,6 +202,9 @@ impl Client {
         if wire.conn.closing().is_some() && !has_output {
             return;
         }
+        if wire.awaits_merge() && !backlog.has_too_much_output() {
+            return;
+        }
         let now = self.shared.clock.time();
         let is_served_late = || match has_output {
             true => self.would_take_more(wire, now),
@@ -214,6 +225,22 @@ impl Client {
             self.hold_output(wire, 0);
             self.abort();
         }
+    }
+
+    /// Shares waiting output that other connections have, too. Returns whether there was any to compare.
+    pub(in crate::clients) fn merge_output(&self, equal: &mut EqualOutput) -> bool {
+        let Some(wire) = &mut self.wire.try_lock() else {
+            return false;
+        };
+        if !wire.awaits_merge() {
+            return false;
+        }
+        equal.merge(wire.conn.buffer());
+        let sent = wire.sent;
+        wire.sent -= wire.conn.buffer().drop_pieces(sent);
+        self.account(wire);
+        self.enforce_share(wire);
+        true
     }
 
     /// Gives back the room that the socket no longer needs. Returns whether a loan may remain.
