@@ -102,7 +102,7 @@ enum Role {
 /// One server's part in its ensemble.
 #[derive(Debug)]
 pub struct Peer {
-    common: Common,
+    pub(crate) common: Common,
     election: ElectionConfig,
     role: Role,
     /// The part of a follower that serves observers, if it serves any.

@@ -64,6 +64,8 @@ pub(crate) struct Leader {
     elsewhere: BTreeSet<ServerId>,
     /// Voters that cannot accept this epoch: they are ahead of this server, or have accepted the epoch before.
     barred: BTreeSet<ServerId>,
+    /// Servers that vote for a leader, each with the time since which they do.
+    looking: BTreeMap<ServerId, Time>,
     links: BTreeMap<LinkId, Progress>,
     introductions: Introductions,
     /// Last durable transaction of each voter, in this epoch.
@@ -144,6 +146,7 @@ impl Leader {
             support: BTreeSet::from([common.me]),
             elsewhere: BTreeSet::new(),
             barred: BTreeSet::new(),
+            looking: BTreeMap::new(),
             links: BTreeMap::new(),
             introductions: Introductions::default(),
             acked: BTreeMap::new(),
@@ -179,6 +182,7 @@ impl Leader {
             support: BTreeSet::new(),
             elsewhere: BTreeSet::new(),
             barred: BTreeSet::new(),
+            looking: BTreeMap::new(),
             links: BTreeMap::new(),
             introductions: Introductions::default(),
             acked: BTreeMap::from([(common.me, last)]),
@@ -539,6 +543,7 @@ impl Leader {
             return;
         }
         if !common.keep_voters() {
+            self.deadline = now + common.agreement();
             return;
         }
         if self.stood_still(common, now) {
