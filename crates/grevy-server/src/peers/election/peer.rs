@@ -388,9 +388,12 @@ impl Peer {
                 self.server.0
             );
         }
-        // Empty servers wait for one that loads its data, as they do without a handshake.
+        // Empty servers wait for one that loads its data, as they do without a handshake. A server whose
+        // certificate or login fails is there, too, and may have data.
         let cause = error.get_ref();
-        if !cause.is_some_and(|cause| cause.is::<hello::Unanswered>()) {
+        if !secure::is_insecure(error)
+            && !cause.is_some_and(|cause| cause.is::<hello::Unanswered>())
+        {
             context.events.election_peer(self.server, false);
         }
     }

@@ -561,3 +561,15 @@ async fn a_server_that_answers_no_handshake_is_not_reported_as_gone() {
     drop(loading);
     caller.hears(Event::Peer(1, false)).await;
 }
+
+#[tokio::test]
+async fn a_server_whose_certificate_is_not_trusted_is_not_reported_as_gone() {
+    let [own, foreign] = [(); 2].map(|()| crate::peers::secure::tests::encrypted_for_anybody());
+    let (port, address) = bind().await;
+    let mut caller = Subject::secured(3, &[(1, address)], LONG, Arc::new(own));
+    for _ in 0..2 {
+        let (stream, _) = port.accept().await.unwrap();
+        assert!(foreign.accepted(stream).await.is_err());
+    }
+    assert!(caller.events.try_recv().is_err());
+}
