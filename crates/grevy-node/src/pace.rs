@@ -302,7 +302,10 @@ impl Node {
         if self.peer.leads() && self.peer.acked().any(is_own_disk) {
             return Some(me);
         }
-        let mut learners = self.peer.learner_reports().into_iter();
+        // A server that was removed, or is not added yet, follows without a vote.
+        let is_voter = |server| self.peer.members().is_voter(server);
+        let learners = self.peer.learner_reports().into_iter();
+        let mut learners = learners.filter(|it| it.server.is_some_and(is_voter));
         let lagging = learners.find(|it| {
             pace.waits_for(now, it.link, it.acked)
                 || pace.waits_for_java(now, it.link)

@@ -1,6 +1,7 @@
 //! The pace of busy writers while a follower lags behind the quorum.
 
 use crate::cluster::Cluster;
+use crate::reconfiguration::leave;
 use crate::turns::{OBSERVER, crowd, open, started};
 use grevy_node::ClientId;
 use grevy_proto::request::SetData;
@@ -86,6 +87,19 @@ fn servers_slow_down_until_a_follower_has_caught_up() {
     assert_eq!([0, 300].map(|ms| busy.slowed_after(ms)), [3, 3]);
     busy.cluster.behind.clear();
     assert_eq!(busy.slowed_after(50), 0);
+}
+
+#[test]
+fn nobody_waits_for_a_server_that_was_removed() {
+    let mut busy = Busy::new(crate::reconfiguration::allow);
+    let removed = (busy.follower + 1).to_string();
+    leave(&mut busy.cluster, busy.leader, busy.writer, &removed);
+    busy.slowed_after(1000);
+    busy.write(1);
+    assert_eq!(busy.cluster.last_zxid(busy.follower), busy.last());
+    busy.cluster.behind.insert(busy.follower);
+    busy.write(11);
+    assert_eq!(busy.slowed_after(0), 0);
 }
 
 #[test]

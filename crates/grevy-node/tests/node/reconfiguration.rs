@@ -36,12 +36,17 @@ fn growing(observers: usize, seed: u64) -> (Cluster, usize, ClientId) {
     (cluster, leader, client)
 }
 
-fn start_changeable(cluster: &mut Cluster) -> (usize, ClientId) {
+/// Lets all clients change the members.
+pub fn allow(cluster: &mut Cluster) {
     cluster.reconfig = true;
     cluster.configure(|config| {
         config.prepare.reconfig = true;
         config.prepare.skip_acl = true;
     });
+}
+
+fn start_changeable(cluster: &mut Cluster) -> (usize, ClientId) {
+    allow(cluster);
     cluster.start_all();
     cluster.all_serve(SECONDS);
     let leader = cluster.leader().unwrap();
@@ -60,7 +65,7 @@ fn join(cluster: &mut Cluster, leader: usize, client: ClientId, joining: &str) -
     change(cluster, leader, client, Some(joining), None)
 }
 
-fn leave(cluster: &mut Cluster, leader: usize, client: ClientId, leaving: &str) -> Xid {
+pub fn leave(cluster: &mut Cluster, leader: usize, client: ClientId, leaving: &str) -> Xid {
     change(cluster, leader, client, None, Some(leaving))
 }
 
