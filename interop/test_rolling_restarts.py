@@ -14,6 +14,7 @@ from kazoo.exceptions import BadVersionError, ConnectionLoss
 from harness.commands import run_grevy
 from harness.examples import example
 from harness.fourletter import fields
+from harness.disks import Shim
 from harness.ports import free_port
 from harness.waiting import wait_until
 
@@ -74,6 +75,22 @@ def test_an_idle_leader_must_not_stop_beside_a_frozen_follower(ensemble):
     assert not answer
     assert f"server {frozen} does not serve" in reason, reason
     wait_until(lambda: may_stop(ensemble[leader])[0], "the leader may stop again")
+
+
+def test_no_follower_may_stop_beside_a_leader_whose_disk_stands_still(ensemble, tmp_path):
+    shim = Shim(tmp_path)
+    for sid in ensemble.ids:
+        ensemble.kill(sid)
+    ensemble[3].environment = shim.environment
+    ensemble.start_led_by(3)
+    shim.delay(600_000)
+    assert run_grevy(ensemble[1], {}, "may-stop", "3", "--look").returncode == 0
+    ensemble.await_log(3, "has finished no write")
+    assert "its disk stands still" in may_stop(ensemble[1])[1]
+    asked = run_grevy(ensemble[1], {}, "may-stop", "1", "--look")
+    assert (asked.returncode, "server 3 is waiting for a disk" in asked.stdout) == (1, True), asked
+    assert run_grevy(ensemble[1], {}, "may-stop", "3", "--look").returncode == 0
+    ensemble.kill(3)
 
 
 def test_only_one_server_at_a_time_gets_leave_to_stop(ensemble):

@@ -22,7 +22,7 @@ impl Driver {
     }
 
     /// Describes a stall that has lasted long enough to be noticed.
-    pub(super) fn disk_stall(&self) -> Option<String> {
+    pub(crate) fn disk_stall(&self) -> Option<String> {
         let millis = self.disk_stalled_ms();
         (Duration::from_millis(millis) >= NOTICED).then(|| describe(millis))
     }

@@ -78,6 +78,13 @@ fn server_lines(parts: &Parts, lines: &mut Lines) {
             "Proposal sizes last/min/max: {last}/{min}/{max}"
         ));
     }
+    // A leader's zxid goes on without its disk, so `may-stop` needs this line.
+    if parts.driver.disk_stall().is_some() {
+        lines.line(format_args!(
+            "Disk stalled ms: {}",
+            parts.driver.disk_stalled_ms()
+        ));
+    }
 }
 
 pub(super) fn srst(parts: &Parts) -> String {

@@ -62,6 +62,9 @@ fn ask(parts: &Parts, mine: Option<&Member>, member: &Member) -> Result<Neighbou
 fn ask_at(address: &HostPort) -> Result<Neighbour, String> {
     let answer = exchange(address, b"srvr", LONGEST);
     let answer = answer.map_err(|error| format!("{address}: {error}"))?;
+    if answer.contains("\nDisk stalled ms: ") {
+        return Err("its disk stands still".to_owned());
+    }
     parse(&answer).ok_or_else(|| {
         let lines = answer.lines().map(str::trim).collect::<Vec<_>>();
         format!("{address}: {}", lines.join(": "))

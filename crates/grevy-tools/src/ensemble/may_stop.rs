@@ -197,6 +197,12 @@ fn addresses(
     }
 }
 
+/// Whether a server says that its disk stands still. A leader's zxid goes on without that disk.
+fn is_stalled(member: &ServerAddress, words: &Words) -> bool {
+    let answer = words.ask(&member.address, "srvr");
+    answer.is_ok_and(|answer| answer.contains("\nDisk stalled ms: "))
+}
+
 /// Asks all servers whether the others can do without `server`.
 fn compare(
     membership: &EnsembleMembers,
@@ -212,6 +218,9 @@ fn compare(
         for asked in Server::ask_all(members, words) {
             let id = ServerId(asked.member.id.unwrap_or_default());
             match asked.report {
+                Ok(_) if is_stalled(&asked.member, words) => {
+                    missing.insert(id, "waiting for a disk that stands still".to_owned());
+                }
                 Ok(report) if report.mode != "read-only" => {
                     reports.insert(id, report);
                 }
