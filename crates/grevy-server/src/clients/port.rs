@@ -143,7 +143,9 @@ impl ClientListener {
         let address = sockets.first().map(TcpListener::local_addr);
         let address = address.unwrap_or_else(|| Err(io::Error::other("there is no socket")))?;
         self.accepting = self.accept(sockets)?;
-        write_port_file(&self.shared.config, address);
+        let config = self.shared.config.clone();
+        // The disk may hang, and this thread runs the timers.
+        let _ = tokio::task::spawn_blocking(move || write_port_file(&config, address)).await;
         Ok(address)
     }
 }

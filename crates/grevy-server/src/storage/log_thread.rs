@@ -50,7 +50,6 @@ enum Failure {
     Log(LogError),
     Epoch(EpochError),
     Rewrite(RewriteError),
-    Thread(std::io::Error),
 }
 
 impl fmt::Display for Failure {
@@ -59,7 +58,6 @@ impl fmt::Display for Failure {
             Self::Log(error) => error.fmt(f),
             Self::Epoch(error) => error.fmt(f),
             Self::Rewrite(error) => error.fmt(f),
-            Self::Thread(error) => write!(f, "cannot start a thread: {error}"),
         }
     }
 }
@@ -71,7 +69,7 @@ impl Failure {
             Self::Log(error) => error.is_full(),
             Self::Epoch(EpochError::Disk(error)) => error.is_full(),
             Self::Rewrite(error) => error.is_full(),
-            Self::Epoch(_) | Self::Thread(_) => false,
+            Self::Epoch(_) => false,
         }
     }
 }
@@ -272,7 +270,12 @@ fn write(
                 rewrite::install(shared, &mut files, *received, &kept)?;
             }
             LogItem::Read { link, after, until } => {
-                rewrite::read(shared, link, after, until).map_err(Failure::Thread)?;
+                if let Err(error) = rewrite::read(shared, link, after, until) {
+                    warn!(
+                        "cannot start a thread to read the log for a learner: {error}; raise the limit of processes"
+                    );
+                    shared.node.log_read(link, None);
+                }
             }
             LogItem::LookBack(ask) => asks.push(ask),
             LogItem::Configure {
