@@ -217,6 +217,9 @@ class Crowd:
         self._socks[number] = sock
         self._received[number] = b""
 
+    def sockets(self):
+        return self._socks.values()
+
     def shrink_sockets(self):
         """Makes sending wait for the server after little data."""
         for sock in self._socks.values():

@@ -74,21 +74,26 @@ class Limit:
         pass
 
 
+def preloaded(name: str) -> Path:
+    """Builds a library for LD_PRELOAD from its source in `c/`."""
+    if shutil.which("cc") is None:
+        pytest.skip("no C compiler")
+    source, library = INTEROP / f"c/{name}.c", WORK / f"{name}.so"
+    with alone(name):
+        if not library.exists() or library.stat().st_mtime < source.stat().st_mtime:
+            flags = ["-std=gnu11", "-Wall", "-Wextra", "-shared", "-fPIC", "-O1"]
+            subprocess.run(["cc", *flags, source, "-o", library, "-ldl"], check=True)
+    return library
+
+
 class Shim:
     """Makes syncs slow or makes them fail, for a server that is started with this `environment`."""
 
     def __init__(self, folder: Path):
-        if shutil.which("cc") is None:
-            pytest.skip("no C compiler")
-        source, library = INTEROP / "c/disk_shim.c", WORK / "disk_shim.so"
-        with alone("disk_shim"):
-            if not library.exists() or library.stat().st_mtime < source.stat().st_mtime:
-                flags = ["-std=gnu11", "-Wall", "-Wextra", "-shared", "-fPIC", "-O1"]
-                subprocess.run(["cc", *flags, source, "-o", library, "-ldl"], check=True)
         folder.mkdir(parents=True, exist_ok=True)
         self._orders = folder / "disk"
         self.heal()
-        self.environment = {"LD_PRELOAD": str(library), "DISK_SHIM": str(self._orders)}
+        self.environment = {"LD_PRELOAD": str(preloaded("disk_shim")), "DISK_SHIM": str(self._orders)}
 
     def delay(self, milliseconds: int):
         """Makes every sync take this much longer."""

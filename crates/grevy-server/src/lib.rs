@@ -28,6 +28,7 @@ pub mod sockets;
 pub mod stats;
 pub mod storage;
 pub mod stranger;
+mod threads;
 mod time_slice;
 pub mod timer;
 pub mod tree_lock;

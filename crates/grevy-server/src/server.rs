@@ -166,8 +166,7 @@ impl Server {
             None => None,
         };
         parts.driver.start_threads()?;
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let workers = Workers::start(processors, &parts.serving)?;
+        let workers = Workers::start(crate::threads::workers(), &parts.serving)?;
         let listeners = listener::listen(sockets, parts.config.clients.backlog)?;
         let address = address(&listeners)?;
         let secure_listeners = listener::listen(secure_sockets, parts.config.clients.backlog)?;

@@ -133,7 +133,7 @@ impl Backlog {
         unsent > MUCH || unsent > SMALL && self.has_much_output()
     }
 
-    /// Whether all clients together have much output. Shared bytes count for each of them.
+    /// Whether all clients together have much output. Shared bytes count for each that reads.
     pub(super) fn has_much_output(&self) -> bool {
         self.output.load(Ordering::Relaxed) + self.shared.load(Ordering::Relaxed) > self.short() / 2
     }
@@ -249,6 +249,8 @@ pub struct Held {
     was_full: bool,
     /// When the client last made room in its full socket. Filling a socket takes no reader.
     has_read: Option<Time>,
+    /// Whether the client has long taken nothing, so that its shared output costs no time either.
+    is_dormant: bool,
 }
 
 impl Held {
@@ -286,11 +288,18 @@ impl Held {
 
     /// Records how many bytes of shared output wait to be sent.
     pub(crate) fn shared(&mut self, backlog: &Backlog, bytes: usize) {
-        let before = std::mem::replace(&mut self.shared, counted(bytes));
+        let bytes = if self.is_dormant { 0 } else { counted(bytes) };
+        let before = std::mem::replace(&mut self.shared, bytes);
         if self.shared != before {
             let more = self.shared.wrapping_sub(before);
             backlog.shared.fetch_add(more, Ordering::Relaxed);
         }
+    }
+
+    /// Stops counting shared output if the full socket has made no progress for a while.
+    pub(super) fn note_dormancy(&mut self, backlog: &Backlog, now: Time) {
+        self.is_dormant = now - self.progress > PATIENCE;
+        self.shared(backlog, self.shared);
     }
 
     /// Records how many received bytes wait to be handled.
@@ -306,7 +315,7 @@ impl Held {
 
     /// Records that the client has taken or sent something.
     pub fn progress(&mut self, now: Time) {
-        self.progress = now;
+        (self.progress, self.is_dormant) = (now, false);
     }
 
     /// Records that the socket takes no more. `has_sent`: it has just taken something.
@@ -396,6 +405,18 @@ mod tests {
 
     fn at(millis: u64) -> Time {
         Time(millis * 1000)
+    }
+
+    #[test]
+    fn shared_output_of_a_client_that_does_not_read_slows_down_no_writer() {
+        let (backlog, mut held) = (Backlog::new(0), Held::default());
+        let is_much = [(0, 900), (0, 1100), (1200, 1300)].map(|(progress, now)| {
+            held.progress(at(progress));
+            held.shared(&backlog, LIMIT);
+            held.note_dormancy(&backlog, at(now));
+            backlog.is_much(2 * SMALL)
+        });
+        assert_eq!(is_much, [true, false, true]);
     }
 
     #[test]

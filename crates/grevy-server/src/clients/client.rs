@@ -100,6 +100,8 @@ pub struct Wire {
     pub under_way: usize,
     /// Weighted bytes of its next write, if that waits in line or has room reserved; see [`Intake`].
     next_write: usize,
+    /// The time at which a write last joined a line or reserved room.
+    joined: Time,
     /// Its writes under way and the rest of its turn, as counted for the [throng](crate::clients::throng).
     in_throng: u8,
     /// Whether it waits in the throng's line, or has room reserved there.
@@ -150,6 +152,7 @@ impl Wire {
             buffers: Buffers::default(),
             under_way: 0,
             next_write: 0,
+            joined: now,
             in_throng: 0,
             has_place: false,
             turn: 0,
@@ -215,6 +218,11 @@ impl Wire {
     /// Whether the next write waits in a line, or has room reserved.
     fn has_joined(&self) -> bool {
         self.next_write > 0 || self.has_place
+    }
+
+    /// Whether the next write has waited for a whole timeout, in which no write of any client was answered.
+    fn is_stuck(&self, last_answer: Time, now: Time) -> bool {
+        self.has_joined() && now > last_answer.max(self.joined) + self.conn.timeout()
     }
 
     fn weigh_under_way(&self, intake: &Intake) -> usize {
@@ -506,7 +514,7 @@ impl Client {
         if !wire.is_over {
             let output = Output {
                 bytes: before,
-                answers,
+                is_events: wire.conn.session().is_some() && answers <= before / 2,
             };
             let sockets = &self.shared.backlog.sockets;
             wire.buffers.prepare(sockets, self.id, &self.socket, output);
@@ -521,6 +529,9 @@ impl Client {
         let taken = before.saturating_sub(wire.unsent());
         wire.download.sent(taken, now);
         let is_full = sent.map_err(|error| error.kind())? == Sent::Some;
+        if is_full != wire.buffers.is_full {
+            wire.held.progress(now());
+        }
         wire.buffers.sent(taken, is_full);
         if is_full {
             wire.held.socket_is_full(taken > 0, now());
@@ -611,6 +622,19 @@ mod tests {
         *wire.conn.buffer() = Default::default();
         wire.drop_sent();
         assert_eq!((wire.sent, wire.unsent()), (0, 0));
+    }
+
+    #[test]
+    fn a_time_without_writes_is_no_standstill_of_the_line() {
+        let mut wire = Wire::new(with_long_write(), Time(0));
+        let timeout = wire.conn.timeout();
+        let after = |timeouts| Time(0) + timeout * timeouts;
+        (wire.has_place, wire.joined) = (true, after(9));
+        assert_eq!(
+            [10, 11].map(|now| wire.is_stuck(after(0), after(now))),
+            [false, true]
+        );
+        assert!(!wire.is_stuck(after(10), after(11)));
     }
 
     #[test]

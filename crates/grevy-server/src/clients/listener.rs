@@ -4,6 +4,7 @@ use crate::clients::client::Protocol;
 use crate::clients::shared::Shared;
 use crate::clients::workers::Accepted;
 use crate::sockets::{canonical, everywhere, is_about_one_connection, open};
+use crate::threads::FILES_PER_WORKER;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use socket2::Socket;
 use std::io;
@@ -59,12 +60,14 @@ pub fn raise_file_limit() {
     }
 }
 
-/// Number of clients for which there is room in a process that may open `files`.
-fn room_for_clients(files: Option<u64>) -> usize {
+/// Number of clients for which there is room in a process that may open `files`, and has so many `workers`.
+fn room_for_clients(files: Option<u64>, workers: usize) -> usize {
     let Some(files) = files else {
         return usize::MAX;
     };
-    let room = files - NOT_FOR_CLIENTS.min(files / 2);
+    // The reserve includes the files of the first two workers.
+    let reserved = NOT_FOR_CLIENTS + workers.saturating_sub(2) as u64 * FILES_PER_WORKER;
+    let room = files - reserved.min(files / 2);
     usize::try_from(room).unwrap_or(usize::MAX)
 }
 
@@ -78,7 +81,7 @@ pub async fn run(
     (protocol, is_linearizable): (Protocol, bool),
 ) {
     let mut turn = 0;
-    let room = room_for_clients(getrlimit(Resource::Nofile).current);
+    let room = room_for_clients(getrlimit(Resource::Nofile).current, workers.len());
     loop {
         match listener.accept().await {
             Ok((stream, peer)) => {
@@ -183,8 +186,9 @@ mod tests {
 
     #[test]
     fn clients_leave_files_to_the_rest_of_the_server() {
-        assert_eq!(room_for_clients(None), usize::MAX);
-        assert_eq!(room_for_clients(Some(4096)), 4096 - 256);
-        assert_eq!(room_for_clients(Some(100)), 50);
+        assert_eq!(room_for_clients(None, 2), usize::MAX);
+        assert_eq!(room_for_clients(Some(4096), 2), 4096 - 256);
+        assert_eq!(room_for_clients(Some(4096), 62), 4096 - 256 - 240);
+        assert_eq!(room_for_clients(Some(100), 2), 50);
     }
 }

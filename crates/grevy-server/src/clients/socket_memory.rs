@@ -10,7 +10,6 @@ use super::unsent::{round_trip, unsent};
 use grevy_node::{ClientId, Time};
 use parking_lot::Mutex;
 use socket2::SockRef;
-use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -31,7 +30,9 @@ const ROOM_PER_GROWING: usize = 16 << 20;
 const INPUT_PER_MS: usize = 32 << 10;
 const MOST_INPUT: usize = 512 << 10;
 /// Time for which the system keeps the output of an ended connection whose client takes none.
-const AFTER_END: Duration = Duration::from_secs(10);
+const AFTER_END: Duration = Duration::from_secs(120);
+/// Replaces [`AFTER_END`] if the output is incomplete anyway.
+const AFTER_CUT: Duration = Duration::from_secs(10);
 
 /// The room for all sockets.
 #[derive(Debug)]
@@ -42,7 +43,7 @@ pub struct SocketMemory {
     growing: AtomicUsize,
     borrowers: Mutex<Vec<ClientId>>,
     /// Loans of ended connections, each with the time of its return.
-    ended: Mutex<VecDeque<(Time, u32)>>,
+    ended: Mutex<Vec<(Time, u32)>>,
 }
 
 impl SocketMemory {
@@ -69,8 +70,7 @@ impl SocketMemory {
         borrowers.retain(still_owes);
         self.borrowers.lock().append(&mut borrowers);
         let mut ended = self.ended.lock();
-        let due = ended.iter().take_while(|(at, _)| *at <= now).count();
-        for (_, loan) in ended.drain(..due) {
+        for (_, loan) in ended.extract_if(.., |(at, _)| *at <= now) {
             self.take_back(loan);
         }
     }
@@ -85,8 +85,8 @@ impl SocketMemory {
 pub struct Output {
     /// Its length.
     pub bytes: usize,
-    /// The part that is not events.
-    pub answers: usize,
+    /// Whether most of these bytes are events.
+    pub is_events: bool,
 }
 
 /// The buffers of one socket.
@@ -119,9 +119,9 @@ impl Buffers {
 
     fn borrow(&mut self, all: &SocketMemory, id: ClientId, socket: &TcpStream, output: Output) {
         let more = self.needed(socket, output.bytes).saturating_sub(self.loan);
-        let room = match output.answers > output.bytes / 2 {
-            true => all.room,
-            false => all.room.min(MOST_FOR_EVENTS),
+        let room = match output.is_events {
+            true => all.room.min(MOST_FOR_EVENTS),
+            false => all.room,
         };
         if more > 0 && add_within(&all.lent, more as usize, room) {
             if self.loan == 0 {
@@ -142,12 +142,10 @@ impl Buffers {
 
     /// Gives back the room of output that has left. Returns whether a part of the loan remains.
     pub fn repay(&mut self, all: &SocketMemory, socket: &TcpStream) -> bool {
-        if !self.is_full {
-            let needed = self.needed(socket, 0);
-            if needed < self.loan {
-                all.take_back(self.loan - needed);
-                self.set_loan(socket, needed);
-            }
+        let needed = self.needed(socket, 0);
+        if needed < self.loan {
+            all.take_back(self.loan - needed);
+            self.set_loan(socket, needed);
         }
         self.loan > 0
     }
@@ -169,7 +167,7 @@ impl Buffers {
         }
     }
 
-    /// Gives up everything at the connection's end. Output that is left keeps its room for [`AFTER_END`].
+    /// Gives up everything at the connection's end. Output that is left keeps its room for as long as the system keeps that output.
     pub fn end(&mut self, all: &SocketMemory, socket: &TcpStream, now: Time) {
         if self.may_grow.replace(false) == Some(true) {
             all.growing.fetch_sub(1, Ordering::Relaxed);
@@ -177,13 +175,14 @@ impl Buffers {
         if !self.has_limit {
             return;
         }
-        self.is_full = false;
-        if self.repay(all, socket) {
-            let loan = std::mem::take(&mut self.loan);
-            all.ended.lock().push_back((now + AFTER_END, loan));
-        }
+        let kept = if self.is_full { AFTER_CUT } else { AFTER_END };
         #[cfg(target_os = "linux")]
-        let _ = SockRef::from(socket).set_tcp_user_timeout(Some(AFTER_END));
+        let _ = SockRef::from(socket).set_tcp_user_timeout(Some(kept));
+        if self.repay(all, socket) {
+            // A socket that its client has reset has no address, and holds nothing.
+            let due = socket.peer_addr().map_or(now, |_| now + kept);
+            all.ended.lock().push((due, std::mem::take(&mut self.loan)));
+        }
     }
 
     /// Looks into the socket. Returns the loan that its content needs together with so many `more` bytes.
@@ -208,4 +207,70 @@ fn add_within(sum: &AtomicUsize, more: usize, most: usize) -> bool {
     let add = |sum: usize| Some(sum + more).filter(|sum| *sum <= most);
     sum.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
         .is_ok()
+}
+
+#[cfg(all(
+    test,
+    target_os = "linux",
+    any(target_arch = "x86_64", target_arch = "aarch64")
+))]
+mod tests {
+    use super::*;
+    use crate::clients::unsent::tests::pair;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+    /// Offers a socket so many bytes of an answer. Returns its buffers, and the bytes that were taken.
+    fn offer(all: &SocketMemory, socket: &TcpStream, bytes: usize) -> (Buffers, usize) {
+        let (mut buffers, is_events) = (Buffers::default(), false);
+        buffers.prepare(all, ClientId(1), socket, Output { bytes, is_events });
+        let taken = SockRef::from(socket).send(&vec![0; bytes]).unwrap();
+        buffers.sent(taken, false);
+        (buffers, taken)
+    }
+
+    #[tokio::test]
+    async fn a_socket_takes_little_while_another_one_has_the_room() {
+        let all = SocketMemory::new(0);
+        let ((mut reader, first), (_idle, second)) = (pair().await, pair().await);
+        let (mut buffers, taken) = offer(&all, &first, 3 << 20);
+        assert!(offer(&all, &second, 3 << 20).1 < 256 << 10);
+        assert_eq!(all.lent(), 3 << 20);
+        reader.read_exact(&mut vec![0; taken]).await.unwrap();
+        // This byte brings the last acknowledgement.
+        reader.write_all(&[0]).await.unwrap();
+        first.readable().await.unwrap();
+        all.collect(Time(0), |_| buffers.repay(&all, &first));
+        assert_eq!((all.lent(), all.borrowers.lock().len()), (0, 0));
+    }
+
+    #[tokio::test]
+    async fn output_of_an_ended_connection_keeps_its_room_until_the_system_drops_it() {
+        let (all, (_idle, socket)) = (SocketMemory::new(0), pair().await);
+        offer(&all, &socket, 1 << 20).0.end(&all, &socket, Time(0));
+        assert_eq!(
+            SockRef::from(&socket).tcp_user_timeout().unwrap(),
+            Some(AFTER_END)
+        );
+        let is_lent = [AFTER_END / 2, AFTER_END].map(|time| {
+            all.collect(Time(0) + time, |_| false);
+            all.lent() > 0
+        });
+        assert_eq!(is_lent, [true, false]);
+    }
+
+    #[tokio::test]
+    async fn a_buffer_for_input_grows_only_with_a_free_place() {
+        let all = SocketMemory::new(32 * ROOM_PER_GROWING);
+        let ((_idle, first), (mut writer, mut second)) = (pair().await, pair().await);
+        let [mut growing, mut fixed, mut later] = [(); 3].map(|()| Buffers::default());
+        growing.limit_input(&all, &first);
+        fixed.limit_input(&all, &second);
+        let size = SockRef::from(&second).recv_buffer_size().unwrap();
+        let (bytes, mut received) = (vec![0; 16 << 20], vec![0; 16 << 20]);
+        tokio::try_join!(writer.write_all(&bytes), second.read_exact(&mut received)).unwrap();
+        assert_eq!(SockRef::from(&second).recv_buffer_size().unwrap(), size);
+        growing.end(&all, &first, Time(0));
+        later.limit_input(&all, &writer);
+        assert_eq!(later.may_grow, Some(true));
+    }
 }

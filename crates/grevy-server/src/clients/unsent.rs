@@ -99,12 +99,12 @@ fn tcp_info(_: &TcpStream) -> Option<[u32; WINDOW + 1]> {
     target_os = "linux",
     any(target_arch = "x86_64", target_arch = "aarch64")
 ))]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use tokio::io::AsyncReadExt as _;
     use tokio::net::TcpListener;
 
-    async fn pair() -> (TcpStream, TcpStream) {
+    pub async fn pair() -> (TcpStream, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let client = TcpStream::connect(address).await.unwrap();

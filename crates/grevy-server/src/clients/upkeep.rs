@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 /// Time between two collections of loans.
 const CALM: Duration = Duration::from_millis(250);
-/// Pause between two looks at all connections while these have much output.
+/// Pause between two looks at all connections while these get more output to compare.
 const CROWDED: Duration = Duration::from_millis(25);
 
 /// Runs until the server stops.
@@ -18,12 +18,10 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     let mut equal = EqualOutput::within(backlog.used().1 / 4);
     loop {
         let end = Instant::now() + CALM;
-        while backlog.has_much_output() && Instant::now() < end {
-            for client in clients.all() {
-                if client.merge_output(&mut equal) {
-                    tokio::task::yield_now().await;
-                }
-            }
+        while backlog.has_much_output()
+            && Instant::now() < end
+            && merge_all(&shared, &mut equal).await
+        {
             sleep(CROWDED).await;
         }
         tokio::time::sleep_until(end).await;
@@ -31,4 +29,16 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let still_owes = |id: &ClientId| clients.get(*id).is_some_and(|it| it.repay());
         backlog.sockets.collect(shared.clock.time(), still_owes);
     }
+}
+
+/// Looks at the output of all connections. Returns whether there was any to compare.
+async fn merge_all(shared: &Shared, equal: &mut EqualOutput) -> bool {
+    let mut has_compared = false;
+    for client in shared.clients.all() {
+        if client.merge_output(equal) {
+            has_compared = true;
+            tokio::task::yield_now().await;
+        }
+    }
+    has_compared
 }

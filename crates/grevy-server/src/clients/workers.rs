@@ -32,7 +32,7 @@ pub struct Accepted {
     pub is_linearizable: bool,
 }
 
-/// One thread for each processor.
+/// The threads; mostly one for each processor.
 #[derive(Debug)]
 pub struct Workers {
     queues: Vec<UnboundedSender<Accepted>>,

@@ -1,11 +1,11 @@
 //! Requests that take long. A thread of its own handles them, one after another. So clients that send
-//! nothing else share this thread, whatever their number. With many processors, further threads help
-//! with the reads, but never more than half of the processors. Smaller requests go ahead of larger ones.
+//! nothing else share this thread, whatever their number. With many processors, up to three further threads help
+//! with the reads. Smaller requests go ahead of larger ones.
 //!
 //! All writes are applied in one order, so a short one behind long ones has to wait. A very long write
 //! is therefore decided only when the one before it is applied, and also all that came meanwhile. In an
 //! ensemble, the servers also take turns with such writes. A server that runs alone treats all slow writes like that, while others write, too.
-//! A long read keeps writes from being applied. Its thread then rests for a moment, until these writes are through.
+//! A long read keeps writes from being applied. No other one then begins for a moment, until these writes are through.
 
 use super::Driver;
 use crate::clients::fair_line::FairLine;
@@ -13,7 +13,6 @@ use grevy_node::Node;
 use grevy_proto::Zxid;
 use parking_lot::{Condvar, Mutex};
 use std::io;
-use std::num::NonZero;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::thread;
@@ -65,18 +64,26 @@ struct Queue {
     writes: FairLine<(Instant, usize, Work)>,
     /// Whether a write came last, so that a read comes next.
     has_written: bool,
+    /// Number of threads that rest after a read.
+    resting: usize,
     is_over: bool,
 }
 
 impl Queue {
+    /// Whether a read may begin. During any rest, that read would keep the writes waiting instead.
+    fn may_read(&self) -> bool {
+        !self.reads.is_empty() && self.resting == 0
+    }
+
     /// Takes the next request: reads and writes in turns, as long as writes are allowed. Also returns
     /// the size of a write.
     fn take(&mut self, may_write: bool) -> Option<(Work, Option<usize>)> {
         let is_write =
-            may_write && !self.writes.is_empty() && (self.reads.is_empty() || !self.has_written);
+            may_write && !self.writes.is_empty() && (!self.may_read() || !self.has_written);
         let next = match is_write {
             true => self.writes.pop().map(|(_, size, work)| (work, Some(size))),
-            false => self.reads.pop().map(|work| (work, None)),
+            false if self.may_read() => self.reads.pop().map(|work| (work, None)),
+            false => None,
         };
         next.inspect(|_| self.has_written = is_write)
     }
@@ -88,8 +95,7 @@ impl LongRequests {
     /// # Errors
     /// If the system refuses a thread.
     pub fn start(&self, driver: Weak<Driver>) -> io::Result<()> {
-        let processors = thread::available_parallelism().map_or(1, NonZero::get);
-        for _ in 1..processors / 2 {
+        for _ in 1..crate::threads::long_readers() {
             let (shared, driver) = (self.0.clone(), driver.clone());
             let thread = thread::Builder::new().name("long-reads".to_owned());
             thread.spawn(move || help(&shared, &driver))?;
@@ -127,7 +133,7 @@ impl Drop for LongRequests {
 fn help(shared: &Shared, driver: &Weak<Driver>) {
     loop {
         let mut queue = shared.queue.lock();
-        while queue.reads.is_empty() && !queue.is_over {
+        while !queue.may_read() && !queue.is_over {
             shared.changed.wait(&mut queue);
         }
         if queue.is_over {
@@ -143,7 +149,11 @@ fn help(shared: &Shared, driver: &Weak<Driver>) {
 
 /// Handles a read, and then rests until writes have caught up, or the time is up.
 fn read(work: Work, driver: &Driver, most_rest: Duration) {
-    let reading = &driver.long_requests.0.reading;
+    let Shared {
+        queue,
+        changed,
+        reading,
+    } = &*driver.long_requests.0;
     reading.fetch_add(1, Ordering::SeqCst);
     // A worker that has the node already may be about to apply something.
     drop(driver.node.try_lock_for(NOTICED));
@@ -152,7 +162,17 @@ fn read(work: Work, driver: &Driver, most_rest: Duration) {
     let took = began.elapsed();
     reading.fetch_sub(1, Ordering::SeqCst);
     driver.clients.intake.long_read(driver.clock.time(), took);
-    let until = Instant::now() + rest_after(took, most_rest);
+    let rest = rest_after(took, most_rest);
+    if !rest.is_zero() {
+        queue.lock().resting += 1;
+        await_writes(driver, Instant::now() + rest);
+        queue.lock().resting -= 1;
+        changed.notify_all();
+    }
+}
+
+/// Waits until all writes are applied, or the time is up.
+fn await_writes(driver: &Driver, until: Instant) {
     let mut last = None;
     let mut have_caught_up = || {
         let node = driver.node.try_lock_until(until);
@@ -366,6 +386,21 @@ mod tests {
         };
         let since = Instant::now();
         assert_eq!(turn.deadline(since) - since, Duration::from_secs(10));
+    }
+
+    #[test]
+    fn only_writes_begin_while_another_thread_rests() {
+        let mut queue = Queue {
+            resting: 1,
+            has_written: true,
+            ..Queue::default()
+        };
+        queue.reads.push(Box::new(|| ()), 1);
+        queue.writes.push((Instant::now(), 7, Box::new(|| ())), 7);
+        assert!(matches!(queue.take(true), Some((_, Some(7)))));
+        assert!(queue.take(true).is_none());
+        queue.resting = 0;
+        assert!(matches!(queue.take(true), Some((_, None))));
     }
 
     #[test]

@@ -270,6 +270,11 @@ impl<'b> Frames<'_, 'b> {
             if !self.is_apart() && client.joins_line(self.wire, weight) {
                 return Some(Next::Ready);
             }
+        } else if self.is_apart() && op.shows_znodes() {
+            let bytes = answer_len(op, frame, &self.wire.conn, self.view);
+            if !client.takes_room(self.wire, bytes) {
+                return Some(Next::Ready);
+            }
         } else if (waits || op.shows_znodes())
             && client.awaits_room(self.wire, || {
                 usize::from(waits) * frame.len() + answer_len(op, frame, &self.wire.conn, self.view)

@@ -53,6 +53,17 @@ impl Client {
         true
     }
 
+    /// Reserves room for an answer that takes long to make, because other threads may begin theirs meanwhile. Returns `false`
+    /// if the request has joined the line instead.
+    pub(super) fn takes_room(&self, wire: &mut Wire, bytes: usize) -> bool {
+        if self.awaits_room(wire, || bytes) {
+            return false;
+        }
+        wire.room = bytes;
+        self.account(wire);
+        true
+    }
+
     /// Reserves so many bytes for the answer that has waited for room, and lets its request go on.
     pub fn give_room(&self, bytes: usize) {
         let mut wire = self.wire();
@@ -96,8 +107,8 @@ impl Client {
         }
         // Begins first, because it may end at any moment.
         self.is_in_line.store(true, Ordering::Relaxed);
-        let since = wire.upload.map(|(_, since)| since);
-        let due = since.unwrap_or_else(|| self.shared.clock.time())
+        wire.joined = self.shared.clock.time();
+        let due = wire.upload.map_or(wire.joined, |(_, since)| since)
             + trickle::patience(wire.conn.timeout());
         let waits = intake.wait_until(self.id, bytes, due);
         match waits {
@@ -122,6 +133,7 @@ impl Client {
         }
         // Begins first, because it may end at any moment.
         self.is_in_line.store(true, Ordering::Relaxed);
+        wire.joined = self.shared.clock.time();
         let due = Instant::now() + trickle::patience(wire.conn.timeout());
         wire.has_place = throng.wait(self.id, due);
         if !wire.has_place {
@@ -134,6 +146,7 @@ impl Client {
     pub(super) fn reserve(&self, wire: &mut Wire, bytes: usize) {
         if wire.next_write == 0 {
             self.shared.clients.intake.reserve(bytes);
+            wire.joined = self.shared.clock.time();
             wire.next_write = bytes;
         }
     }
@@ -168,7 +181,8 @@ impl Client {
         };
         let had_output = wire.held.has_output();
         self.hold_output(wire, bytes);
-        if wire.held.has_output() && !had_output {
+        // Output behind a full socket shrinks by merging, and its new growth is no sign of life.
+        if wire.held.has_output() && !had_output && !wire.buffers.is_full {
             wire.held.progress(self.shared.clock.time());
         }
     }
@@ -232,6 +246,10 @@ impl Client {
         let Some(wire) = &mut self.wire.try_lock() else {
             return false;
         };
+        if wire.buffers.is_full {
+            wire.held
+                .note_dormancy(&self.shared.backlog, self.shared.clock.time());
+        }
         if !wire.awaits_merge() {
             return false;
         }

@@ -95,8 +95,7 @@ impl Client {
         }
         let interval = interval(wire.conn.timeout());
         // Clients should try another server if the lines for writes stand still.
-        let last_write = self.shared.clients.intake.last_answer();
-        let is_stuck = wire.has_joined() && now > last_write + wire.conn.timeout();
+        let is_stuck = wire.is_stuck(self.shared.clients.intake.last_answer(), now);
         let may_pass =
             self.shared.is_serving() && !is_stuck && wire.conn.lets_pings_pass(now, interval);
         drop(wire);

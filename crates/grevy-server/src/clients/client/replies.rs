@@ -1,9 +1,11 @@
 //! A worker's buffer for encoding replies. Connections borrow the buffer, so that idle ones hold none.
 
+use crate::threads;
 use std::cell::RefCell;
+use std::sync::LazyLock;
 
-/// The largest buffer that a worker keeps, in bytes.
-const KEPT_REPLIES: usize = 2 << 20;
+/// The largest buffer that a worker keeps, in bytes. All workers together keep 16 MiB at most.
+static KEPT_REPLIES: LazyLock<usize> = LazyLock::new(|| (16 << 20) / threads::workers().max(8));
 
 thread_local! {
     /// The buffer; `None` in threads that only send.
@@ -22,7 +24,7 @@ pub(super) fn give_back(output: &mut Vec<u8>) {
     let buffer = std::mem::take(output);
     REPLIES.with_borrow_mut(|kept| {
         if let Some(kept) = kept
-            && (kept.capacity() + 1..=KEPT_REPLIES).contains(&buffer.capacity())
+            && (kept.capacity() + 1..=*KEPT_REPLIES).contains(&buffer.capacity())
         {
             *kept = buffer;
         }
