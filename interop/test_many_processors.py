@@ -26,6 +26,13 @@ def with_many_processors(server):
     return server
 
 
+def skip_frame(wire):
+    """Returns the length of the next frame. Keeping it would stop the other reading threads for too long."""
+    with wire.sock.makefile("rb") as stream:
+        length = int.from_bytes(stream.read(4), "big")
+        return sum(len(stream.read(min(length - at, 1 << 16))) for at in range(0, length, 1 << 16))
+
+
 @pytest.mark.alone
 def test_long_reads_at_the_same_time_hold_bounded_memory_and_all_get_answers(new_server):
     server = with_many_processors(new_server(kind="grevy"))
@@ -35,7 +42,7 @@ def test_long_reads_at_the_same_time_hold_bounded_memory_and_all_get_answers(new
         server.pause()
         for reader in readers:
             reader.send(MULTI_READ, records.multi([(Op.GET_DATA, records.path_and_watch("/value"))] * 15))
-        lengths = pool.map(lambda reader: len(reader.receive_frame()), readers)
+        lengths = pool.map(skip_frame, readers)
         server.resume()
         assert min(lengths) > 15_000_000
     assert memory(server, "VmHWM") < 256 * MIB

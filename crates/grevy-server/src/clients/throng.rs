@@ -4,10 +4,15 @@
 //! further write would wait for a hundred thousand. Beyond a limit, these clients therefore take turns in a line of their
 //! own. A client with two writes or fewer does not join this line. The wait is limited, because a client's pings
 //! wait behind its write.
+//!
+//! Clients with fewer writes go first. A steady writer has a third write as soon as answers are a little late. After a whole
+//! round in line, that client would have as many as the others.
 
+use super::fair_line::FairLine;
 use grevy_node::ClientId;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::from_fn;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
@@ -37,12 +42,17 @@ struct Line {
     waiting: BTreeMap<u64, (ClientId, Instant)>,
     /// Their numbers, in the order in which they are due.
     due: BTreeSet<(Instant, u64)>,
+    /// Their numbers, in the order in which they get room. May include some that have left because they were due.
+    order: FairLine<u64>,
     joined: u64,
 }
 
 impl Line {
-    fn push(&mut self, id: ClientId, due: Instant) {
+    fn push(&mut self, id: ClientId, writes: usize, due: Instant) {
         self.joined += 1;
+        // The line divides a size by the number of connections, so sizes must be large.
+        self.order
+            .push(self.joined, writes.min(TURN.into()).pow(2) << 16);
         self.waiting.insert(self.joined, (id, due));
         self.due.insert((due, self.joined));
     }
@@ -51,7 +61,10 @@ impl Line {
     fn pop(&mut self, has_room: bool) -> Option<ClientId> {
         let number = match *self.due.first()? {
             (due, number) if due <= Instant::now() => number,
-            _ => *self.waiting.keys().next().filter(|_| has_room)?,
+            _ if has_room => {
+                from_fn(|| self.order.pop()).find(|it| self.waiting.contains_key(it))?
+            }
+            _ => return None,
         };
         let (id, due) = self.waiting.remove(&number)?;
         self.due.remove(&(due, number));
@@ -92,14 +105,14 @@ impl Throng {
         self.writes.load(Ordering::SeqCst) >= LIMIT * self.times.load(Ordering::Relaxed).max(1)
     }
 
-    /// Puts a connection in line, until it is `due` at most. Returns `false` if nobody else waits and there is room by now.
-    pub fn wait(&self, id: ClientId, due: Instant) -> bool {
+    /// Puts a connection with so many unanswered `writes` in line, until it is `due` at most. Returns `false` if nobody else waits and there is room by now.
+    pub fn wait(&self, id: ClientId, writes: usize, due: Instant) -> bool {
         let mut line = self.line.lock();
         self.waiting.store(line.waiting.len() + 1, Ordering::SeqCst);
         // If writes are answered from now on, their thread sees the line.
         let waits = !line.waiting.is_empty() || self.is_full();
         match waits {
-            true => line.push(id, due),
+            true => line.push(id, writes, due),
             false => self.waiting.store(0, Ordering::SeqCst),
         }
         waits
@@ -152,7 +165,7 @@ mod tests {
     #[test]
     fn clients_are_let_in_in_their_order_as_room_becomes_free() {
         let (throng, mut counts) = full();
-        assert!((1..=2).all(|id| throng.wait(ClientId(id), never())));
+        assert!((1..=2).all(|id| throng.wait(ClientId(id), 25, never())));
         assert_eq!(throng.let_in(), None);
         throng.count(&mut counts[0], 0);
         assert!(throng.is_full_for(3), "nobody overtakes the line");
@@ -160,14 +173,32 @@ mod tests {
         throng.give_back();
         assert_eq!(throng.let_in(), Some(ClientId(2)));
         throng.give_back();
-        assert!(!throng.wait(ClientId(3), never()), "there is room by now");
+        assert!(
+            !throng.wait(ClientId(3), 25, never()),
+            "there is room by now"
+        );
     }
 
     #[test]
     fn a_client_that_is_due_goes_on_without_room_and_ahead_of_others() {
         let (throng, _) = full();
-        assert!(throng.wait(ClientId(1), never()) && throng.wait(ClientId(2), Instant::now()));
+        assert!(
+            throng.wait(ClientId(1), 25, never()) && throng.wait(ClientId(2), 25, Instant::now())
+        );
         assert_eq!([(); 2].map(|()| throng.let_in()), [Some(ClientId(2)), None]);
+    }
+
+    #[test]
+    fn clients_with_few_writes_pass_a_crowd_but_do_not_starve_it() {
+        let mut line = Line::default();
+        (1..=100).for_each(|id| line.push(ClientId(id), 25, never()));
+        line.push(ClientId(0), 4, never());
+        let mut passed = 0;
+        while line.pop(true) == Some(ClientId(0)) && passed < 10_000 {
+            passed += 1;
+            line.push(ClientId(0), 4, never());
+        }
+        assert!((1..4000).contains(&passed), "{passed}");
     }
 
     #[test]

@@ -267,7 +267,8 @@ impl<'b> Frames<'_, 'b> {
         let waits = self.wire.conn.outstanding() > 0 && frame.len() > TINY;
         if is_submitted(op) {
             let weight = cost::likely_weight(op, frame, &self.wire.conn, self.view, intake);
-            if !self.is_apart() && client.joins_line(self.wire, weight) {
+            let received = || (self.bytes.len() - self.asked.handled) / (PREFIX + frame.len());
+            if !self.is_apart() && client.joins_line(self.wire, weight, received) {
                 return Some(Next::Ready);
             }
         } else if self.is_apart() && op.shows_znodes() {

@@ -87,7 +87,13 @@ impl Client {
     }
 
     /// Whether a write of so many weighted bytes must wait in line. One that has waited passes, unless it is [stale](super::stale).
-    pub(super) fn joins_line(&self, wire: &mut Wire, bytes: usize) -> bool {
+    /// `received` estimates the number of writes that have come with this one.
+    pub(super) fn joins_line(
+        &self,
+        wire: &mut Wire,
+        bytes: usize,
+        received: impl FnOnce() -> usize,
+    ) -> bool {
         let intake = &self.shared.clients.intake;
         if self
             .in_crowd_since(wire)
@@ -100,7 +106,7 @@ impl Client {
         }
         let all = wire.weigh_under_way(intake) + bytes;
         if Intake::is_light(all) {
-            return self.joins_throng(wire);
+            return self.joins_throng(wire, received);
         }
         if !intake.is_full_for(all) {
             return false;
@@ -120,7 +126,7 @@ impl Client {
 
     /// Whether a light write must wait, because very many clients have some under way. If so, joins their line.
     #[inline]
-    fn joins_throng(&self, wire: &mut Wire) -> bool {
+    fn joins_throng(&self, wire: &mut Wire, received: impl FnOnce() -> usize) -> bool {
         if let Some(left) = wire.turn.checked_sub(1) {
             wire.turn = left;
             return false;
@@ -135,7 +141,7 @@ impl Client {
         self.is_in_line.store(true, Ordering::Relaxed);
         wire.joined = self.shared.clock.time();
         let due = Instant::now() + trickle::patience(wire.conn.timeout());
-        wire.has_place = throng.wait(self.id, due);
+        wire.has_place = throng.wait(self.id, wire.conn.writes_under_way() + received(), due);
         if !wire.has_place {
             self.is_in_line.store(false, Ordering::Relaxed);
         }
