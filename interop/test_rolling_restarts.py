@@ -12,9 +12,9 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import BadVersionError, ConnectionLoss
 
 from harness.commands import run_grevy
+from harness.disks import Shim
 from harness.examples import example
 from harness.fourletter import fields
-from harness.disks import Shim
 from harness.ports import free_port
 from harness.waiting import wait_until
 

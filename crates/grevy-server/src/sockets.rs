@@ -55,3 +55,11 @@ pub fn is_about_one_connection(error: &io::Error) -> bool {
             | io::ErrorKind::Interrupted
     )
 }
+
+/// Lets a socket take no more output while so many `bytes` wait there. After a refusal, and beyond Linux, the system's own limit holds.
+pub(crate) fn limit_output(socket: &tokio::net::TcpStream, bytes: u32) {
+    #[cfg(target_os = "linux")]
+    let _ = socket2::SockRef::from(socket).set_tcp_notsent_lowat(bytes);
+    #[cfg(not(target_os = "linux"))]
+    let _ = (socket, bytes);
+}

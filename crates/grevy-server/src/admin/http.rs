@@ -24,6 +24,8 @@ use tracing::{debug, warn};
 
 /// Largest number of connections at a time. Idle ones are closed if more come.
 const CONNECTIONS: usize = 64;
+/// Most bytes of an answer that wait in each socket.
+const IN_SOCKET: u32 = 256 << 10;
 /// Time for which a new connection keeps its place in any case.
 const FIRST_REQUEST: Duration = Duration::from_secs(1);
 /// Largest size of a request's line and headers in bytes.
@@ -76,6 +78,7 @@ pub(super) async fn run(
                     return;
                 };
                 crowded.send_replace(false);
+                crate::sockets::limit_output(&stream, IN_SOCKET);
                 let mut connection = Connection {
                     wire: Wire::from(stream),
                     peer,

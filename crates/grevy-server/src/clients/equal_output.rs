@@ -2,7 +2,7 @@
 //!
 //! Crowds mostly wait for the same large value or the same events. Yet their answers have different headers, and their sockets
 //! have taken different amounts. So the output is cut at places that depend only on the bytes before them. Equal
-//! stretches then yield equal chunks. A chunk is shared from its second appearance on, and only after comparing all bytes.
+//! stretches then yield equal chunks. Two chunks count as equal only after comparing all their bytes.
 
 use fastcdc::v2020::FastCDC;
 use grevy_node::connection::{Chunk, OutputBuffer};
@@ -30,6 +30,8 @@ pub fn may_shrink(output: &OutputBuffer) -> bool {
 pub struct EqualOutput {
     /// Bytes that further chunks may take.
     room: usize,
+    /// The part of the room that is kept for chunks which have appeared before.
+    reserve: usize,
     hasher: foldhash::quality::RandomState,
     chunks: HashMap<u64, Arc<[u8]>>,
     /// Hashes of chunks that have appeared once. A later hash replaces an earlier one at its place.
@@ -41,11 +43,12 @@ impl EqualOutput {
     pub fn within(room: usize) -> Self {
         Self {
             room,
+            reserve: room / 2,
             ..Self::default()
         }
     }
 
-    /// Replaces the parts of `output` that have appeared before by shared chunks.
+    /// Replaces the parts of `output` by shared chunks, as far as these exist or have room.
     pub fn merge(&mut self, output: &mut OutputBuffer) {
         self.seen.resize(REMEMBERED, 0);
         output.compare(|rest| {
@@ -64,9 +67,10 @@ impl EqualOutput {
     fn find(&mut self, bytes: &[u8]) -> Chunk {
         let hash = self.hasher.hash_one(bytes);
         let was_seen = std::mem::replace(&mut self.seen[hash as usize % REMEMBERED], hash) == hash;
+        let reserve = if was_seen { 0 } else { self.reserve };
         match self.chunks.get(&hash) {
             Some(chunk) if **chunk == *bytes => Chunk::Equal(chunk.clone()),
-            None if was_seen && bytes.len() <= self.room => {
+            None if bytes.len() + reserve <= self.room => {
                 self.room -= bytes.len();
                 Chunk::Equal(self.chunks.entry(hash).or_insert(bytes.into()).clone())
             }
@@ -112,18 +116,18 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_nobody_else_has_count_for_their_connection() {
+    fn bytes_that_nobody_else_has_take_half_of_the_room_at_most() {
         let mut all = EqualOutput::within(LEN);
-        for seed in 1..3 {
-            assert!(merged(&mut all, &noise(seed), LEN).memory() >= LEN);
-        }
-        assert_eq!(all.room, LEN);
+        let [first, second] = [1, 2].map(|seed| merged(&mut all, &noise(seed), LEN).memory());
+        assert!(first < LEN * 2 / 3 && second > LEN - LONGEST);
+        assert!(all.room >= LEN / 2);
     }
 
     #[test]
     fn chunks_stay_within_their_room_and_are_freed_once_sent() {
         let mut all = EqualOutput::within(LEN / 4);
-        let [_, mut output] = [(); 2].map(|()| merged(&mut all, &noise(1), LEN));
+        merged(&mut all, &noise(1), LEN);
+        let mut output = merged(&mut all, &noise(1), LEN);
         all.free_unused();
         assert!(all.room < LONGEST);
         assert_eq!(output.shared_len() + all.room, LEN / 4);

@@ -7,6 +7,7 @@
 //! A connection that gets no loan is still served, in smaller steps.
 
 use super::unsent::{round_trip, unsent};
+use crate::sockets::limit_output;
 use grevy_node::{ClientId, Time};
 use parking_lot::Mutex;
 use socket2::SockRef;
@@ -63,7 +64,7 @@ impl SocketMemory {
         self.lent.load(Ordering::Relaxed)
     }
 
-    /// Takes back the loans that are no longer needed. `still_owes` has a connection [repay](Buffers::repay).
+    /// Takes back the loans that are no longer needed. `still_owes` calls [`Buffers::repay`] for one connection.
     pub fn collect(&self, now: Time, still_owes: impl FnMut(&ClientId) -> bool) {
         // Connections are locked before the list.
         let mut borrowers = std::mem::take(&mut *self.borrowers.lock());
@@ -194,11 +195,7 @@ impl Buffers {
 
     fn set_loan(&mut self, socket: &TcpStream, loan: u32) {
         (self.loan, self.has_limit) = (loan, true);
-        // After a refusal, and on other systems, the system's own limit holds.
-        #[cfg(target_os = "linux")]
-        let _ = SockRef::from(socket).set_tcp_notsent_lowat(OWN + loan);
-        #[cfg(not(target_os = "linux"))]
-        let _ = socket;
+        limit_output(socket, OWN + loan);
     }
 }
 
