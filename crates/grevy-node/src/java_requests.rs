@@ -14,7 +14,7 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
-use grevy_proto::quorum::{Forwarded, Packet};
+use grevy_proto::quorum::Forwarded;
 use grevy_proto::{OpCode, SessionId, Zxid};
 use grevy_tree::Tree;
 use grevy_zab::LinkId;
@@ -32,15 +32,7 @@ const PATIENCE: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 enum Message {
     Request(Box<Forwarded>),
-    Revalidate {
-        session: SessionId,
-        timeout: i32,
-    },
-    /// A REVALIDATE whose client has since resumed the session at another server.
-    Superseded {
-        session: SessionId,
-        timeout: i32,
-    },
+    Revalidate { session: SessionId, timeout: i32 },
 }
 
 impl Message {
@@ -48,7 +40,7 @@ impl Message {
     fn precedes(&self, session: SessionId) -> bool {
         match self {
             Self::Request(request) => request.session == session,
-            Self::Revalidate { .. } | Self::Superseded { .. } => true,
+            Self::Revalidate { .. } => true,
         }
     }
 
@@ -98,18 +90,6 @@ impl JavaRequests {
             let done = line.under_way.partition_point(|(zxid, _)| *zxid <= applied);
             let costs = line.under_way.drain(..done).map(|(_, cost)| cost);
             line.cost -= costs.sum::<usize>();
-        }
-    }
-
-    /// Notes that a client resumes its session behind `link`, or at the leader. Its earlier attempts must not take the session back.
-    pub fn resumed(&mut self, resumed: SessionId, link: Option<LinkId>) {
-        let others = self.0.iter_mut().filter(|(other, _)| Some(**other) != link);
-        for message in others.flat_map(|(_, line)| &mut line.waiting) {
-            if let Message::Revalidate { session, timeout } = *message
-                && session == resumed
-            {
-                *message = Message::Superseded { session, timeout };
-            }
         }
     }
 
@@ -163,9 +143,7 @@ impl Node {
     pub(crate) fn hear_held_revalidations(&mut self, now: Time, link: LinkId) {
         let line = self.java_requests.0.get(&link);
         for message in line.into_iter().flat_map(|line| &line.waiting) {
-            if let Message::Revalidate { session, timeout }
-            | Message::Superseded { session, timeout } = *message
-            {
+            if let Message::Revalidate { session, timeout } = *message {
                 self.clock
                     .reported(session, millis(timeout), link, now, &self.reports);
             }
@@ -238,10 +216,6 @@ impl Node {
             Message::Request(request) => self.handle_request(now, tree, link, *request),
             Message::Revalidate { session, timeout } => {
                 self.revalidate(now, clients, link, session, timeout);
-            }
-            Message::Superseded { session, .. } => {
-                let valid = self.clock.is_open(session);
-                self.peer.send(link, Packet::Revalidated { session, valid });
             }
         }
         if self.queued > before

@@ -163,7 +163,6 @@ impl Node {
                     self.turn_message(now, tree, link, timeout);
                 } else if from_learner {
                     self.tally.revalidations += 1;
-                    self.java_requests.resumed(session, Some(link));
                     if !self.holds_revalidation(now.time, link, session, timeout) {
                         self.revalidate(now, clients, link, session, timeout);
                     }

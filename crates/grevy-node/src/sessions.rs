@@ -79,7 +79,6 @@ impl Node {
             return self.resume_local(now, clients, ask);
         }
         if self.decides_writes() {
-            self.java_requests.resumed(ask.session, None);
             let attached = self
                 .clock
                 .attach(ask.session, ask.client, ask.timeout, now.time)

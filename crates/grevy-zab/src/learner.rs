@@ -248,8 +248,10 @@ impl Learner {
     }
 
     /// Notes that another voter looks for a leader in another round. That voter may need this server.
-    pub fn hear_of_election(&mut self) {
-        self.is_needed = true;
+    pub fn hear_of_election(&mut self, common: &mut Common) {
+        if !core::mem::replace(&mut self.is_needed, true) && self.phase < Phase::Entered {
+            self.limit_silence(common);
+        }
     }
 
     /// Starts or ends the time for which a Grevy leader may keep this server waiting while another voter needs it.
@@ -265,9 +267,10 @@ impl Learner {
     }
 
     /// Sets how long the leader may be silent while this server joins. A Grevy leader sends pings from LEADERINFO on, except inside a
-    /// snapshot, which flows while it is written. ZooKeeper's leaders get `initLimit`, because they load their data first.
+    /// snapshot. A snapshot gets `initLimit`, unless this server is needed. ZooKeeper's leaders always do, because they load their data first.
     fn limit_silence(&self, common: &mut Common) {
-        let timeout = match common.is_grevy(self.dials()) {
+        let is_grevy = common.is_grevy(self.dials());
+        let timeout = match is_grevy && (self.snapshot.is_none() || self.is_needed) {
             true => common.agreement(),
             false => common.timing.init,
         };

@@ -106,25 +106,6 @@ fn a_waiting_write_has_no_effect_after_its_session_has_left_and_come_back() {
 }
 
 #[test]
-fn an_attempt_that_waits_in_line_does_not_take_a_session_from_its_next_server() {
-    for step in 1..3 {
-        let mut it = Flooded::new(1);
-        let session = it.cluster.session(it.java, it.writer).unwrap();
-        let next = (it.java + step) % 3;
-        let [given_up, live] = [it.java, next].map(|at| {
-            let client = it.cluster.resume(at, session);
-            it.cluster.finish_all();
-            client
-        });
-        it.cluster.disconnect(it.java, given_up);
-        it.drain();
-        it.cluster.create(next, live, "/moved");
-        it.drain();
-        assert!(it.cluster.exists(it.leader, "/moved"));
-    }
-}
-
-#[test]
 fn a_session_without_waiting_requests_passes_the_line_unless_another_revalidation_waits() {
     for another_waits in [false, true] {
         let Flooded {

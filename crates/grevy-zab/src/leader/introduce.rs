@@ -89,7 +89,6 @@ impl Leader {
             return self.hang_up(common, link, text);
         }
         if let Some(server) = info.server {
-            self.forget_vote(server);
             if !self.take_place(common, now, link, server) {
                 return;
             }

@@ -64,8 +64,6 @@ pub(crate) struct Leader {
     elsewhere: BTreeSet<ServerId>,
     /// Voters that cannot accept this epoch: they are ahead of this server, or have accepted the epoch before.
     barred: BTreeSet<ServerId>,
-    /// Servers that vote for a leader, each with the time since which they do.
-    looking: BTreeMap<ServerId, Time>,
     links: BTreeMap<LinkId, Progress>,
     introductions: Introductions,
     /// Last durable transaction of each voter, in this epoch.
@@ -146,7 +144,6 @@ impl Leader {
             support: BTreeSet::from([common.me]),
             elsewhere: BTreeSet::new(),
             barred: BTreeSet::new(),
-            looking: BTreeMap::new(),
             links: BTreeMap::new(),
             introductions: Introductions::default(),
             acked: BTreeMap::new(),
@@ -182,7 +179,6 @@ impl Leader {
             support: BTreeSet::new(),
             elsewhere: BTreeSet::new(),
             barred: BTreeSet::new(),
-            looking: BTreeMap::new(),
             links: BTreeMap::new(),
             introductions: Introductions::default(),
             acked: BTreeMap::from([(common.me, last)]),
@@ -543,7 +539,7 @@ impl Leader {
             return;
         }
         if !common.keep_voters() {
-            self.deadline = now + common.agreement();
+            self.deadline = self.deadline.max(now + common.agreement());
             return;
         }
         if self.stood_still(common, now) {

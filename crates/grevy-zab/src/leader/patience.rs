@@ -11,7 +11,6 @@ use crate::output::Output;
 use crate::time::Time;
 use alloc::format;
 use grevy_proto::ServerId;
-use grevy_proto::election::{Notification, PeerState};
 
 impl Leader {
     /// Ends the role if no quorum has accepted this leader in time. Grants more time instead while
@@ -23,10 +22,6 @@ impl Leader {
     ) -> Result<(), RoleEnded> {
         if self.is_hopeless(common) {
             let text = "too few of the connected servers can accept this server as leader";
-            return Err(RoleEnded(text.into()));
-        }
-        if self.keeps_quorum_waiting(common, now) {
-            let text = "no quorum has taken this leader's data yet, and enough other servers look for a leader";
             return Err(RoleEnded(text.into()));
         }
         if self.is_established() || now < self.deadline {
@@ -51,45 +46,6 @@ impl Leader {
              takes longer than {limit} ms (initLimit), and goes on"
         ));
         Ok(())
-    }
-
-    /// Notes whether a server still votes for a leader.
-    pub fn note_vote(
-        &mut self,
-        common: &Common,
-        now: Time,
-        from: ServerId,
-        message: &Notification,
-    ) {
-        match message.state == PeerState::Looking
-            && common.is_voter(from)
-            && common.is_voter(message.leader)
-        {
-            true => _ = self.looking.entry(from).or_insert(now),
-            false => self.forget_vote(from),
-        }
-    }
-
-    /// Forgets the vote of a server that has joined, or is gone.
-    pub fn forget_vote(&mut self, server: ServerId) {
-        self.looking.remove(&server);
-    }
-
-    /// Whether voters that have long looked for a leader would complete the quorum. They join only a leader whose followers
-    /// answer them, so a follower may be frozen. Later attempts get more time, and finally all that a transfer needs.
-    fn keeps_quorum_waiting(&self, common: &Common, now: Time) -> bool {
-        let agreement = common.agreement();
-        let supports = |server: ServerId| self.support.contains(&server);
-        let waits = |server: ServerId| {
-            let since = self.looking.get(&server);
-            since.is_some_and(|since| now >= *since + agreement) && !self.is_linked(server)
-        };
-        self.phase == Phase::Synchronisation
-            && agreement < common.timing.init
-            && !common.members.is_quorum(supports)
-            && common
-                .members
-                .is_quorum(|server| supports(server) || waits(server))
     }
 
     /// Whether a voter cannot accept the epoch, and the other connected ones are too few without that voter.
@@ -139,10 +95,9 @@ impl Leader {
 mod tests {
     use crate::Peer;
     use crate::output::{LinkId, Output, Part};
-    use crate::testing::{at, elected, introduce, introduce_grevy, outputs, save, says};
+    use crate::testing::{at, elected, introduce, introduce_grevy, outputs, save};
     use crate::time::Time;
     use core::time::Duration;
-    use grevy_proto::election::PeerState;
     use grevy_proto::quorum::Packet;
     use grevy_proto::{Epoch, ServerId, Zxid};
 
@@ -191,18 +146,6 @@ mod tests {
         assert_eq!(gives_up(&mut peer, 1..=15), None);
         peer.link_lost(second(15), LINK);
         assert_eq!(gives_up(&mut peer, 16..=35), Some(20));
-    }
-
-    #[test]
-    fn a_leader_leaves_a_silent_learner_only_for_a_voter_that_goes_on_looking() {
-        for (state, expected) in [(PeerState::Looking, Some(9)), (PeerState::Following, None)] {
-            let mut peer = with_one_learner(Zxid::ZERO);
-            peer.handle_peer(second(1), ServerId(3), true);
-            for state in [PeerState::Looking, state] {
-                peer.handle_notification(second(1), ServerId(3), &says(state, 2, at(1, 7)));
-            }
-            assert_eq!(gives_up(&mut peer, 1..=35), expected);
-        }
     }
 
     #[test]

@@ -32,7 +32,6 @@ impl Peer {
                 self.look(now, text);
             }
             Role::Leading(leader) => {
-                leader.note_vote(&self.common, now, from, message);
                 let result = leader.hear(&self.common, self.round, from, message);
                 self.answer(from, message);
                 self.judge(now, result);
@@ -40,7 +39,7 @@ impl Peer {
             Role::Learning(learner) => {
                 let looks = message.state == PeerState::Looking && self.common.is_voter(from);
                 if looks && message.round != self.round {
-                    learner.hear_of_election();
+                    learner.hear_of_election(&mut self.common);
                 }
                 self.answer(from, message);
             }
@@ -57,7 +56,6 @@ impl Peer {
         }
         match &mut self.role {
             Role::Looking(election) => election.handle_peer(now, server, connected),
-            Role::Leading(leader) if !connected => leader.forget_vote(server),
             // The server is gone, so it is no use to go on trying to reach it.
             Role::Learning(learner) if !connected && learner.waits_for(server) => {
                 let text = format!(
