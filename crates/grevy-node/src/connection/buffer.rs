@@ -41,7 +41,7 @@ enum Piece {
 /// The result of comparing the start of some output with the output of other connections.
 #[derive(Debug)]
 pub enum Chunk {
-    /// So many bytes stay with the connection.
+    /// Number of bytes that stay with the connection.
     Unique(usize),
     /// These bytes equal the start, and replace it.
     Equal(Arc<[u8]>),

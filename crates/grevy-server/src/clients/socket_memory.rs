@@ -3,7 +3,7 @@
 //! Linux lets each socket grow to several MB in both directions. That memory is no part of the process, but counts for its
 //! container. A shortage slows down every connection of the machine, also those between servers.
 //!
-//! So a socket takes only a little output, and borrows room for more. Only some sockets may enlarge their buffers for input.
+//! A socket therefore takes only a little output, and borrows room for more. Only some sockets may enlarge their buffers for input.
 //! A connection that gets no loan is still served, in smaller steps.
 
 use super::unsent::{round_trip, unsent};
