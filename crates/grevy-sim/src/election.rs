@@ -171,7 +171,13 @@ pub fn mended(ctx: &mut Context, from: usize, to: usize) {
 pub fn handle(ctx: &mut Context, servers: &mut [Server], event: Event) {
     match event {
         Event::Dial(from, to) => dialled(ctx, servers, from, to),
-        Event::Send(way) => send(ctx, way),
+        // A frozen server does not repeat its last message for a new connection.
+        Event::Send(way) => match servers[way.from].paused_until {
+            Some(until) if until > ctx.schedule.now() && ctx.is_up(way.from) => {
+                ctx.schedule.at(until, WorldEvent::Election(event));
+            }
+            _ => send(ctx, way),
+        },
         Event::Arrive(way) => arrive(ctx, servers, way),
         Event::Break(a, b, connection) => {
             if ctx.wires.between(a, b) == Some(connection) {

@@ -147,7 +147,8 @@ impl Ensemble {
             },
             election: ElectionConfig {
                 min_interval: Duration::from_millis(200),
-                max_interval: Duration::from_secs(2),
+                // An `initLimit` of an hour brings the default of a minute.
+                max_interval: (tick * self.init_ticks / 60).max(Duration::from_secs(2)),
                 finalize_wait: Duration::from_millis(200),
                 begin_wait: tick * self.init_ticks,
                 reconfig: self.reconfig,

@@ -21,6 +21,19 @@ pub struct Block {
     pub clients: BTreeSet<(usize, usize)>,
 }
 
+impl Block {
+    /// Cuts one of so many servers off from the others.
+    pub fn around(server: usize, count: usize) -> Self {
+        let others = (0..count).filter(|other| *other != server);
+        let ways = others.flat_map(|other| [(server, other), (other, server)]);
+        Self {
+            quorum: ways.clone().collect(),
+            election: ways.collect(),
+            ..Self::default()
+        }
+    }
+}
+
 /// All current partitions.
 #[derive(Debug, Default)]
 pub struct Blocks {

@@ -5,6 +5,7 @@ mod aside;
 mod bare;
 mod cut_off;
 mod growth;
+mod interrupted;
 mod java;
 mod lost;
 mod passing;
@@ -15,11 +16,13 @@ mod restored;
 mod room;
 mod sessions;
 mod strange;
+mod unknown_epoch;
 
 pub use aside::{lagging, with_other_data};
 pub use bare::{Absence, bare_quorum, frozen_before_newleader};
 pub use cut_off::leader_cut_off;
 pub use growth::{Order, emptied_and_down, one_becomes_three, two_emptied};
+pub use interrupted::{Outage, interrupted_elections};
 pub use java::java_learners;
 pub use lost::lost_for_good;
 pub use passing::{
@@ -34,6 +37,7 @@ pub use restored::{RestoredFrom, all_restored, restored_and_down};
 pub use room::full_together;
 pub use sessions::{Deafness, deaf_servers};
 pub use strange::emptied_beside_strange_data;
+pub use unknown_epoch::unknown_epoch;
 
 use crate::ensemble::Ensemble;
 use crate::model::log_file;

@@ -2,13 +2,13 @@
 
 use grevy_sim::Bug;
 use grevy_sim::scenes::{
-    Absence, Deafness, Failing, Loss, Order, RestoredFrom, WithoutVote, all_restored, bare_quorum,
-    change_broken_off, change_half_heard, change_interrupted, counter_runs_out, deaf_servers,
-    emptied_and_down, emptied_beside_strange_data, frozen_before_newleader, full_together,
-    heir_that_stands_still, held_lock, java_learners, lagging, lagging_and_damaged, leader_cut_off,
-    leader_removed, lost_for_good, one_becomes_three, passing_data, restored_and_down,
-    restored_while_running, rolling_restart, two_emptied, unreachable_heir, vote_given_back,
-    with_other_data,
+    Absence, Deafness, Failing, Loss, Order, Outage, RestoredFrom, WithoutVote, all_restored,
+    bare_quorum, change_broken_off, change_half_heard, change_interrupted, counter_runs_out,
+    deaf_servers, emptied_and_down, emptied_beside_strange_data, frozen_before_newleader,
+    full_together, heir_that_stands_still, held_lock, interrupted_elections, java_learners,
+    lagging, lagging_and_damaged, leader_cut_off, leader_removed, lost_for_good, one_becomes_three,
+    passing_data, restored_and_down, restored_while_running, rolling_restart, two_emptied,
+    unknown_epoch, unreachable_heir, vote_given_back, with_other_data,
 };
 use std::time::Duration;
 
@@ -44,6 +44,30 @@ fn a_leader_that_freezes_before_newleader_is_replaced_long_before_the_init_limit
         assert!(outcome.violations.is_empty(), "{}", outcome.failure());
         assert_eq!(outcome.counts.of("frozen before NEWLEADER"), 1, "{seed}");
     }
+}
+
+#[test]
+fn interrupted_elections_end_long_before_the_init_limit() {
+    // Each of these seeds meets a rare order of events, with at least one kind of outage.
+    for seed in [4, 9, 86, 138, 194, 253, 314, 360, 695] {
+        for outage in Outage::ALL {
+            let outcome = interrupted_elections(seed, outage);
+            let failure = outcome.failure();
+            assert!(outcome.violations.is_empty(), "{outage:?} {failure}");
+            assert!(outcome.counts.of("leaders") > 0, "{outage:?} {failure}");
+        }
+    }
+}
+
+#[test]
+fn a_survivor_with_proposals_of_an_unknown_epoch_completes_a_bare_quorum() {
+    let mut met = 0;
+    for seed in 1..=2 * SEEDS {
+        let outcome = unknown_epoch(seed);
+        assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+        met += outcome.counts.of("unknown epochs");
+    }
+    assert!(met >= SEEDS);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use crate::limits::Limits;
 use crate::membership::{EnsembleMembers, Memberships};
 use crate::output::{LinkId, Output};
 use crate::past::{Holds, Lost, Origin, Past, Voters, Written, differ};
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
 use alloc::sync::Arc;
 use core::time::Duration;
@@ -91,6 +91,10 @@ pub(crate) struct Common {
     pub served_in: Epoch,
     /// Number of attempts to lead or to join that have run out of time since this server last served.
     pub overdue: u32,
+    /// Voters that have said nothing on the election port since this server last began an election.
+    pub silent_voters: BTreeSet<ServerId>,
+    /// Voters whose last message on the election port was a Java server's.
+    pub java_voters: BTreeSet<ServerId>,
     /// The configuration that was proposed before the last truncation was ordered. The disk may refuse that.
     pub proposed_before_truncation: Option<Arc<EnsembleMembers>>,
     /// Whether another server with data was expected to lead, and nobody has led. This process makes way
@@ -148,9 +152,9 @@ impl Common {
             .min(init)
     }
 
-    /// Whether `server` has shown on the election port that it is a Grevy server.
-    pub fn is_grevy(&self, server: ServerId) -> bool {
-        self.pasts.get(&server).is_some_and(|past| past.run != 0)
+    /// Whether `server` has not shown itself as a Java server. A leader may be elected by the word of others, and be frozen by now.
+    pub fn may_be_grevy(&self, server: ServerId) -> bool {
+        !self.java_voters.contains(&server)
     }
 
     /// Longest silence that is allowed to another server.

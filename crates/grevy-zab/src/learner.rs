@@ -125,7 +125,7 @@ impl Learner {
     ) -> Self {
         common.output(Output::Became(Part::Joining { leader }));
         // A frozen leader's system accepts the connection, but no handshake of TLS or SASL ends.
-        let timeout = match common.is_grevy(master.unwrap_or(leader)) {
+        let timeout = match common.may_be_grevy(master.unwrap_or(leader)) {
             true => common.timing.connect.min(common.agreement()),
             false => common.timing.connect,
         };
@@ -248,16 +248,14 @@ impl Learner {
     }
 
     /// Notes that another voter looks for a leader in another round. That voter may need this server.
-    pub fn hear_of_election(&mut self, common: &mut Common) {
-        if !core::mem::replace(&mut self.is_needed, true) && self.phase < Phase::Entered {
-            self.limit_silence(common);
-        }
+    pub fn hear_of_election(&mut self) {
+        self.is_needed = true;
     }
 
     /// Starts or ends the time for which a Grevy leader may keep this server waiting while another voter needs it.
     pub fn note_wait(&mut self, common: &Common, now: Time) {
         let waits = self.phase == Phase::Promised && self.is_needed;
-        let is_kept = waits && common.is_grevy(self.dials());
+        let is_kept = waits && common.may_be_grevy(self.dials());
         self.kept_since = is_kept.then(|| self.kept_since.unwrap_or(now));
     }
 
@@ -267,10 +265,9 @@ impl Learner {
     }
 
     /// Sets how long the leader may be silent while this server joins. A Grevy leader sends pings from LEADERINFO on, except inside a
-    /// snapshot. A snapshot gets `initLimit`, unless this server is needed. ZooKeeper's leaders always do, because they load their data first.
+    /// snapshot, which flows while it is written. ZooKeeper's leaders get `initLimit`, because they load their data first.
     fn limit_silence(&self, common: &mut Common) {
-        let is_grevy = common.is_grevy(self.dials());
-        let timeout = match is_grevy && (self.snapshot.is_none() || self.is_needed) {
+        let timeout = match common.may_be_grevy(self.dials()) {
             true => common.agreement(),
             false => common.timing.init,
         };

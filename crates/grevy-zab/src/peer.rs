@@ -261,6 +261,8 @@ impl Peer {
                 least_epoch: Epoch(0),
                 served_in: Epoch(0),
                 overdue: 0,
+                silent_voters: BTreeSet::new(),
+                java_voters: BTreeSet::new(),
                 proposed_before_truncation: None,
                 waited_in_vain: false,
                 connected: BTreeMap::new(),
@@ -431,6 +433,7 @@ impl Peer {
         };
         // Nobody is left out for longer than one election.
         self.common.leaving = Lost::default();
+        self.common.silent_voters = self.common.members.voters();
         let members = self.common.members.clone();
         let mut election = Election::start(now, candidate, members, self.round, self.election);
         if self.votes()
@@ -446,6 +449,7 @@ impl Peer {
             election.handle_peer(now, *server, *connected);
         }
         for (server, message) in self.heard.take(now, self.common.timing.sync) {
+            self.common.silent_voters.remove(&server);
             election.handle_notification(now, server, &message);
         }
         self.role = Role::Looking(election);

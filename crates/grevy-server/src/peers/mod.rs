@@ -87,7 +87,7 @@ pub trait Events: Send + Sync {
     fn dial_failed(&self, dial: Dial);
     /// Packets came. `accepted`: they are the first ones of a learner that connected to that port.
     fn link_packets(&self, link: LinkId, accepted: Option<LearnerPort>, packets: Vec<Packet>);
-    /// A long packet is still arriving on a known link.
+    /// A long packet is still arriving on a known link, or a learner keeps taking its snapshot.
     fn link_flows(&self, _link: LinkId) {}
     /// The snapshot after a SNAP packet was received completely.
     fn snapshot_received(&self, link: LinkId, received: Received);

@@ -30,27 +30,27 @@ pub enum Absence {
 /// Runs the scene with three or five voters.
 pub fn bare_quorum(seed: u64, absence: Absence) -> Outcome {
     let voters = if seed.is_multiple_of(3) { 5 } else { 3 };
-    play(with_long_init_limit(seed, voters), |world| {
+    play(with_init_limit(seed, voters, INIT_TICKS), |world| {
         world.run_for(Duration::from_secs(2));
         for _ in 0..world.random.between(1, 6) {
             let away = take_away(world, Absence::Dead);
             away.into_iter().for_each(|at| restart(world, at));
         }
         let away = take_away(world, absence);
-        await_service(world, &away);
+        await_service(world, &away, BOUND);
         world.end();
     })
 }
 
 /// Freezes an elected server when both others have accepted its epoch. Neither of them then looks for a leader.
 pub fn frozen_before_newleader(seed: u64) -> Outcome {
-    play(with_long_init_limit(seed, 3), |world| {
+    play(with_init_limit(seed, 3, INIT_TICKS), |world| {
         world.run_for(Duration::from_secs(2));
         for _ in 0..ELECTIONS {
             if let Some(at) = elect_until_all_accept(world) {
                 world.servers[at].pause(&mut world.ctx, 2 * BOUND.as_micros() as u64);
                 world.ctx.counts.did("frozen before NEWLEADER");
-                await_service(world, &[at]);
+                await_service(world, &[at], BOUND);
                 break;
             }
         }
@@ -58,12 +58,12 @@ pub fn frozen_before_newleader(seed: u64) -> Outcome {
     })
 }
 
-fn with_long_init_limit(seed: u64, voters: usize) -> Options {
+pub(super) fn with_init_limit(seed: u64, voters: usize, ticks: u32) -> Options {
     let mut options = options(seed, None);
     (options.clients, options.requests) = (3, 200);
     if let Some(ensemble) = &mut options.ensemble {
         ensemble.voters = voters;
-        ensemble.init_ticks = INIT_TICKS;
+        ensemble.init_ticks = ticks;
         ensemble.commit_log = if seed.is_multiple_of(2) { 3 } else { 500 };
     }
     options
@@ -127,13 +127,17 @@ fn take_steps(world: &mut World) {
 }
 
 /// Checks that all other servers than those `away` serve in time, unless they have a reason to wait.
-fn await_service(world: &mut World, away: &[usize]) {
-    let end = world.ctx.schedule.now() + BOUND;
+pub(super) fn await_service(world: &mut World, away: &[usize], bound: Duration) {
+    let end = world.ctx.schedule.now() + bound;
     let is_here = |server: &&Server| !away.contains(&server.index);
     while world.ctx.schedule.now() < end && world.ctx.history.violations.is_empty() {
         let mut here = world.servers.iter().filter(is_here);
         let leads = |server: &Server| server.node().is_some_and(|it| it.peer().leads());
-        if here.clone().all(Server::serves) && here.any(leads) {
+        // Followers commit without their leader's disk.
+        let without_disk = |server: &Server| server.starved.is_some() && leads(server);
+        if here.clone().all(Server::serves)
+            && (here.any(leads) || world.servers.iter().any(without_disk))
+        {
             return world.ctx.counts.check("L1");
         }
         world.run_for(Duration::from_millis(100));
@@ -147,7 +151,7 @@ fn await_service(world: &mut World, away: &[usize]) {
     // A server that was interrupted while it took over a snapshot has no vote.
     if !peers.iter().any(|peer| peer.abstains()) {
         let parts: Vec<_> = peers.iter().map(|peer| peer.part()).collect();
-        let what = format!("without {away:?}, the others are {parts:?} after {BOUND:?}");
+        let what = format!("without {away:?}, the others are {parts:?} after {bound:?}");
         world.ctx.history.violate("L1", what);
     }
 }

@@ -15,6 +15,8 @@ pub enum Threads {
     Workers,
     /// The thread for connections with other servers.
     Peers,
+    /// The threads for the log and for snapshots, as with a disk that hangs.
+    Storage,
 }
 
 impl Server {
@@ -27,6 +29,7 @@ impl Server {
         let starves = match task {
             Task::Socket(_) | Task::Submit(_) => threads == Threads::Workers,
             Task::Quorum(_) => threads == Threads::Peers,
+            Task::LogWake | Task::LogDone | Task::Snapshot => threads == Threads::Storage,
             _ => false,
         };
         if !starves {

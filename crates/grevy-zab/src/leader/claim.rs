@@ -97,10 +97,16 @@ impl Claim {
     }
 
     /// Whether the voters that have not told of an earlier epoch are a quorum, and no other voter is waited for. Copies
-    /// of a history have the same number, so that alone proves too little.
+    /// of a history have the same number, so that alone proves too little. A frozen voter counts like a dead one: its word may be outdated.
     pub fn is_unopposed(&self, common: &Common, now: Time) -> bool {
         let is_earlier = |past: &Past| past.epoch < i64::from(self.epoch.0);
-        let may_know = |server| !common.pasts.get(&server).is_some_and(is_earlier);
+        let is_frozen = |server| {
+            common.silent_voters.contains(&server)
+                && !self.heard.contains_key(&server)
+                && !self.waits_for(common, now, server)
+        };
+        let may_know =
+            |server| !common.pasts.get(&server).is_some_and(is_earlier) || is_frozen(server);
         let is_awaited =
             |server| !common.pasts.contains_key(&server) && self.waits_for(common, now, server);
         common.members.committed().quorum.is_quorum(may_know)

@@ -2,10 +2,10 @@
 //! `LearnerHandler.run`.
 
 use super::{Leader, Mode, Phase};
-use crate::common::Common;
+use crate::common::{Common, RoleEnded};
 use crate::learner::who_heals;
 use crate::output::LinkId;
-use crate::past::{Holds, Past};
+use crate::past::{Holds, Past, differ};
 use crate::time::Time;
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -16,6 +16,8 @@ use grevy_proto::{Epoch, ServerId};
 /// How often in a row a server may come back while this end still has a connection with it. More
 /// often within `initLimit` means two servers with one id, which would replace each other for ever.
 const MAX_RETURNS: u32 = 3;
+/// Most epochs that a leader skips for a voter. More point to a damaged file, and epochs can run out.
+const MOST_FAILED_EPOCHS: u32 = 1000;
 /// Time between two warnings about the same server.
 const TELL_EVERY: Duration = Duration::from_secs(60);
 
@@ -24,6 +26,8 @@ const TELL_EVERY: Duration = Duration::from_secs(60);
 pub(super) struct Introductions {
     returns: BTreeMap<ServerId, Returns>,
     told: BTreeMap<ServerId, Time>,
+    /// A voter that can follow only from this later epoch on.
+    locked_out: Option<(ServerId, Epoch)>,
 }
 
 /// How often a server came back in a row, and when it last did.
@@ -89,6 +93,7 @@ impl Leader {
             return self.hang_up(common, link, text);
         }
         if let Some(server) = info.server {
+            self.forget_vote(server);
             if !self.take_place(common, now, link, server) {
                 return;
             }
@@ -99,6 +104,9 @@ impl Leader {
                     return;
                 }
                 self.acked.remove(&member);
+            }
+            if self.locks_out(common, server, info.accepted_epoch) {
+                self.introductions.locked_out = Some((server, next_epoch));
             }
             // Members that have lost their data have numbers below 0.
             if server.0 >= 0
@@ -146,6 +154,36 @@ impl Leader {
             Phase::Promising => {}
             _ => self.inform(common, link),
         }
+    }
+
+    /// Whether only its promise keeps a voter from following. Elections may have failed after it had `accepted` their epochs.
+    /// Servers with a later history, or another one, must stay out.
+    fn locks_out(&self, common: &Common, server: ServerId, accepted: Epoch) -> bool {
+        let is_behind = |past: &Past| {
+            let is_whole = past.run != 0 && past.holds != Holds::Remains;
+            is_whole
+                && !differ(past.origin.number, common.number)
+                && past.epoch < i64::from(self.epoch.0)
+        };
+        self.mode == Mode::Leads
+            && self.is_established()
+            && accepted > self.epoch
+            && accepted >= common.least_epoch
+            && accepted.0 - self.epoch.0 <= MOST_FAILED_EPOCHS
+            && common.is_voter(server)
+            && common.pasts.get(&server).is_some_and(is_behind)
+    }
+
+    /// Ends the role if a voter needs a later epoch, and asks the next leader for that epoch.
+    pub(super) fn check_locked_out(&self, common: &mut Common) -> Result<(), RoleEnded> {
+        let Some((server, epoch)) = self.introductions.locked_out else {
+            return Ok(());
+        };
+        common.least_epoch = common.least_epoch.max(epoch);
+        Err(RoleEnded(format!(
+            "server {} can follow only from epoch {} on, after an election that failed",
+            server.0, epoch.0
+        )))
     }
 
     /// Replaces an earlier connection of the same server, which may have ended without this end

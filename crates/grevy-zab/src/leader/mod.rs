@@ -31,10 +31,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use claim::{Claim, Verdict};
 use confirm::Confirmations;
+use core::time::Duration;
 use grevy_proto::election::{Notification, PeerState};
 use grevy_proto::quorum::Packet;
 use grevy_proto::{Epoch, ServerId, Zxid};
 use introduce::Introductions;
+use patience::Waits;
 use progress::{Progress, Stage};
 
 pub use broadcast::ProposeError;
@@ -64,6 +66,7 @@ pub(crate) struct Leader {
     elsewhere: BTreeSet<ServerId>,
     /// Voters that cannot accept this epoch: they are ahead of this server, or have accepted the epoch before.
     barred: BTreeSet<ServerId>,
+    waits: Waits,
     links: BTreeMap<LinkId, Progress>,
     introductions: Introductions,
     /// Last durable transaction of each voter, in this epoch.
@@ -144,6 +147,7 @@ impl Leader {
             support: BTreeSet::from([common.me]),
             elsewhere: BTreeSet::new(),
             barred: BTreeSet::new(),
+            waits: Waits::default(),
             links: BTreeMap::new(),
             introductions: Introductions::default(),
             acked: BTreeMap::new(),
@@ -179,6 +183,7 @@ impl Leader {
             support: BTreeSet::new(),
             elsewhere: BTreeSet::new(),
             barred: BTreeSet::new(),
+            waits: Waits::default(),
             links: BTreeMap::new(),
             introductions: Introductions::default(),
             acked: BTreeMap::from([(common.me, last)]),
@@ -296,7 +301,8 @@ impl Leader {
     pub fn link_accepted(&mut self, common: &mut Common, now: Time, link: LinkId) {
         let timeout = common.timing.init;
         common.output(Output::LinkTimeout { link, timeout });
-        self.links.insert(link, Progress::new(now, common.timing));
+        let grace = common.agreement() + common.timing.sync;
+        self.links.insert(link, Progress::new(now, grace));
     }
 
     /// Notes that a learner has sent a packet that is handled elsewhere.
@@ -539,7 +545,7 @@ impl Leader {
             return;
         }
         if !common.keep_voters() {
-            self.deadline = self.deadline.max(now + common.agreement());
+            self.deadline = now + common.agreement();
             return;
         }
         if self.stood_still(common, now) {
@@ -591,6 +597,7 @@ impl Leader {
         self.next_ping = now + common.ping_interval();
         if self.mode == Mode::Leads {
             self.check_stall(common, now)?;
+            self.check_locked_out(common)?;
         }
         self.ping(common);
         self.keep_waiting_learners(common, now);
@@ -602,14 +609,26 @@ impl Leader {
         if self.checks_next || self.phase < Phase::Broadcast || self.mode == Mode::Relays {
             return Ok(());
         }
-        let living: BTreeSet<ServerId> = self
-            .links
-            .values()
-            .filter(|progress| progress.is_registered() && now <= progress.deadline)
-            .filter_map(|progress| progress.server)
-            .chain([common.me])
-            .collect();
-        match common.members.is_quorum(|server| living.contains(&server)) {
+        self.check_quorum(common, now)
+    }
+
+    /// Ends the role if too few voters are alive. Those of a proposed configuration have `initLimit` to join.
+    fn check_quorum(&self, common: &Common, now: Time) -> Result<(), RoleEnded> {
+        let with_grace = |grace: Duration| -> BTreeSet<ServerId> {
+            let lives =
+                |it: &&Progress| it.is_registered() && now <= it.deadline.max(it.came + grace);
+            let learners = self.links.values().filter(lives);
+            learners
+                .filter_map(|it| it.server)
+                .chain([common.me])
+                .collect()
+        };
+        let living = with_grace(Duration::ZERO);
+        let awaited = with_grace(common.timing.init + common.timing.sync);
+        let in_force = &common.members.committed().quorum;
+        match in_force.is_quorum(|server| living.contains(&server))
+            && common.members.is_quorum(|server| awaited.contains(&server))
+        {
             true => Ok(()),
             false => Err(RoleEnded(format!(
                 "too few servers follow this leader; there are only {}",

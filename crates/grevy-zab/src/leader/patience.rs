@@ -3,14 +3,28 @@
 //! A large snapshot or transaction may take longer than `initLimit`. Another election would not help then: each
 //! attempt would begin the transfer anew. The time limit of the learner's connection still holds, and
 //! ends a transfer that stands still.
+//!
+//! `initLimit` may be hours, so only transfers get that long. A leader gives up sooner if it sends
+//! its history to too few voters, or if other voters could take the place of a silent one.
 
 use super::progress::{Progress, Stage};
 use super::{Leader, Phase};
 use crate::common::{Common, RoleEnded};
 use crate::output::Output;
 use crate::time::Time;
+use alloc::collections::BTreeSet;
 use alloc::format;
 use grevy_proto::ServerId;
+use grevy_proto::election::{Notification, PeerState};
+
+/// Signs that an elected server waits in vain for a quorum to take its history.
+#[derive(Debug, Default)]
+pub(super) struct Waits {
+    /// Voters that look for a leader.
+    looking: BTreeSet<ServerId>,
+    /// The time since which the transfers under way are too few, or others would do instead.
+    doubted_since: Option<Time>,
+}
 
 impl Leader {
     /// Ends the role if no quorum has accepted this leader in time. Grants more time instead while
@@ -24,6 +38,7 @@ impl Leader {
             let text = "too few of the connected servers can accept this server as leader";
             return Err(RoleEnded(text.into()));
         }
+        self.check_transfers(common, now)?;
         if self.is_established() || now < self.deadline {
             return Ok(());
         }
@@ -46,6 +61,59 @@ impl Leader {
              takes longer than {limit} ms (initLimit), and goes on"
         ));
         Ok(())
+    }
+
+    /// Notes whether a server still votes for a leader.
+    pub fn note_vote(&mut self, common: &Common, from: ServerId, message: &Notification) {
+        match message.state == PeerState::Looking
+            && common.is_voter(from)
+            && common.is_voter(message.leader)
+        {
+            true => _ = self.waits.looking.insert(from),
+            false => self.forget_vote(from),
+        }
+    }
+
+    /// Forgets the vote of a server that has joined, or is gone.
+    pub fn forget_vote(&mut self, server: ServerId) {
+        self.waits.looking.remove(&server);
+    }
+
+    /// Ends the role if the transfers of the history lead to no quorum. Later attempts get more time, and finally `initLimit`.
+    fn check_transfers(&mut self, common: &Common, now: Time) -> Result<(), RoleEnded> {
+        let limit = common.agreement();
+        let Some(why) = self.doubt(common).filter(|_| limit < common.timing.init) else {
+            self.waits.doubted_since = None;
+            return Ok(());
+        };
+        match now - *self.waits.doubted_since.get_or_insert(now) < limit {
+            true => Ok(()),
+            false => Err(RoleEnded(format!(
+                "no quorum has taken this leader's data yet, and for {} ms {why}",
+                limit.as_millis()
+            ))),
+        }
+    }
+
+    /// Returns a reason why another election may lead to a quorum sooner than the transfers under way.
+    fn doubt(&self, common: &Common) -> Option<&'static str> {
+        let completes = |more: &dyn Fn(ServerId) -> bool| {
+            let counts = |server| self.support.contains(&server) || more(server);
+            common.members.is_quorum(counts)
+        };
+        if self.phase != Phase::Synchronisation || completes(&|_| false) {
+            return None;
+        }
+        let learner = |server| self.links.values().find(|it| it.server == Some(server));
+        if !completes(&|server| learner(server).is_some_and(Progress::gets_transactions)) {
+            return Some("it could be sent to too few servers");
+        }
+        // A learner that is sent the history may be frozen. A late voter joins only a leader whose followers answer.
+        let waits = |server| match learner(server) {
+            Some(it) => it.stage > Stage::Informed && !it.gets_transactions(),
+            None => self.waits.looking.contains(&server),
+        };
+        completes(&waits).then_some("enough other servers have waited")
     }
 
     /// Whether a voter cannot accept the epoch, and the other connected ones are too few without that voter.
@@ -95,9 +163,10 @@ impl Leader {
 mod tests {
     use crate::Peer;
     use crate::output::{LinkId, Output, Part};
-    use crate::testing::{at, elected, introduce, introduce_grevy, outputs, save};
+    use crate::testing::{at, elected, introduce, introduce_grevy, outputs, save, says};
     use crate::time::Time;
     use core::time::Duration;
+    use grevy_proto::election::PeerState;
     use grevy_proto::quorum::Packet;
     use grevy_proto::{Epoch, ServerId, Zxid};
 
@@ -121,6 +190,14 @@ mod tests {
         peer
     }
 
+    /// Returns a leader that sends a snapshot to its only learner.
+    fn sending_snapshot() -> Peer {
+        let mut peer = with_one_learner(Zxid::ZERO);
+        peer.snapshot_started(at(1, 7));
+        peer.snapshot_readable(Time(0));
+        peer
+    }
+
     /// Lets the seconds pass. Returns the one in which the server gave up leading.
     fn gives_up(peer: &mut Peer, mut seconds: impl Iterator<Item = u64>) -> Option<u64> {
         let looks = |output: &Output| matches!(output, Output::Became(Part::Looking { .. }));
@@ -132,9 +209,7 @@ mod tests {
 
     #[test]
     fn a_leader_waits_for_a_snapshot_that_completes_its_quorum() {
-        let mut peer = with_one_learner(Zxid::ZERO);
-        peer.snapshot_started(at(1, 7));
-        peer.snapshot_readable(Time(0));
+        let mut peer = sending_snapshot();
         assert_eq!(gives_up(&mut peer, 1..=35), None);
         peer.handle_packet(second(35), LINK, Packet::Ack(at(2, 0)));
         assert!(peer.leads());
@@ -142,10 +217,43 @@ mod tests {
 
     #[test]
     fn a_leader_gives_up_after_its_snapshot_has_broken_off() {
-        let mut peer = with_one_learner(Zxid::ZERO);
+        let mut peer = sending_snapshot();
         assert_eq!(gives_up(&mut peer, 1..=15), None);
         peer.link_lost(second(15), LINK);
         assert_eq!(gives_up(&mut peer, 16..=35), Some(20));
+    }
+
+    #[test]
+    fn a_leader_whose_snapshot_does_not_begin_gives_up_before_the_init_limit() {
+        let mut peer = with_one_learner(Zxid::ZERO);
+        assert_eq!(gives_up(&mut peer, 1..=35), Some(9));
+    }
+
+    #[test]
+    fn a_silent_joiner_does_not_keep_a_leader_without_followers_in_office() {
+        let (mut peer, joiner) = (with_one_learner(at(1, 7)), LinkId(3));
+        peer.common.timing.init = Duration::from_secs(3600);
+        peer.handle_packet(Time(0), LINK, Packet::Ack(at(2, 0)));
+        introduce(&mut peer, Time(0), joiner, 3);
+        let accepted = Packet::AckEpoch {
+            last_zxid: at(1, 5),
+            current_epoch: Some(Epoch(1)),
+        };
+        peer.handle_packet(Time(0), joiner, accepted);
+        peer.link_lost(Time(0), LINK);
+        assert_eq!(gives_up(&mut peer, 1..=35), Some(14));
+    }
+
+    #[test]
+    fn a_leader_leaves_a_silent_learner_only_for_a_voter_that_goes_on_looking() {
+        for (state, expected) in [(PeerState::Looking, Some(9)), (PeerState::Following, None)] {
+            let mut peer = sending_snapshot();
+            peer.handle_peer(second(1), ServerId(3), true);
+            for state in [PeerState::Looking, state] {
+                peer.handle_notification(second(1), ServerId(3), &says(state, 2, at(1, 7)));
+            }
+            assert_eq!(gives_up(&mut peer, 1..=35), expected);
+        }
     }
 
     #[test]
@@ -165,13 +273,13 @@ mod tests {
 
     #[test]
     fn a_leader_that_stood_still_does_not_wait_for_its_snapshot() {
-        let mut peer = with_one_learner(Zxid::ZERO);
+        let mut peer = sending_snapshot();
         assert_eq!(gives_up(&mut peer, [1, 60].into_iter()), Some(60));
     }
 
     #[test]
     fn a_learner_with_the_history_may_be_silent_until_the_quorum_is_complete() {
-        let mut peer = with_one_learner(Zxid::ZERO);
+        let mut peer = sending_snapshot();
         // Server 7 has no vote, so its acknowledgement completes no quorum.
         let link = LinkId(7);
         introduce(&mut peer, Time(0), link, 7);

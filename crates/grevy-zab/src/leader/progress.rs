@@ -1,6 +1,5 @@
 //! The leader's view of one learner.
 
-use crate::common::Timing;
 use crate::history::LogEntry;
 use crate::peer::report::Traffic;
 use crate::time::Time;
@@ -70,6 +69,8 @@ pub(crate) struct Progress {
     missed_bytes: usize,
     /// Until when it counts as alive.
     pub deadline: Time,
+    /// The time at which it connected.
+    pub came: Time,
     /// A transaction that it has not acknowledged, and the start of the time limit for that.
     oldest: Option<(Zxid, Time)>,
     /// Time that the next acknowledgement may take, if that is above `syncLimit`. Proposals gather behind a snapshot. A
@@ -85,7 +86,8 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    pub fn new(now: Time, timing: Timing) -> Self {
+    /// Begins with a learner that counts as alive for `grace`, although it may be silent while it joins.
+    pub fn new(now: Time, grace: Duration) -> Self {
         Self {
             server: None,
             observer: false,
@@ -98,7 +100,8 @@ impl Progress {
             acked: Zxid(-1),
             transfer: None,
             missed_bytes: 0,
-            deadline: now + timing.init + timing.sync,
+            deadline: now + grace,
+            came: now,
             oldest: None,
             lag: Some(Duration::ZERO),
             pings: VecDeque::new(),

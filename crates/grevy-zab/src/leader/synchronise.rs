@@ -47,10 +47,13 @@ impl Leader {
         let is_survivor = past.is_some_and(|it| it.has_served_in(last.epoch()));
         let may_harm = !is_survivor && !common.history.contains(last);
         let plan = match plan {
-            Plan::Trunc { .. } if may_harm && self.phase == Phase::Broadcast => Plan::Snapshot,
-            plan => plan,
+            Plan::Trunc { .. } if may_harm && self.phase == Phase::Broadcast => {
+                Some(Plan::Snapshot)
+            }
+            Plan::Snapshot if takes_back => self.plan_to_take_back(common, now, link, last),
+            plan => Some(plan),
         };
-        if plan == Plan::Snapshot && takes_back && !self.may_replace(common, now, link, last) {
+        let Some(plan) = plan else {
             // The learner is brought up to date once the leader is established. Until then it
             // cannot help to establish it.
             let server = self.links.get(&link).and_then(|learner| learner.server);
@@ -61,7 +64,7 @@ impl Leader {
                 server.map_or(-1, |server| server.0)
             ));
             return;
-        }
+        };
         let transfer = match plan {
             Plan::Snapshot => Transfer::Snapshot,
             _ => Transfer::Diff,
@@ -92,13 +95,15 @@ impl Leader {
         self.send_readable(common, now);
     }
 
-    /// Whether a snapshot may replace a learner's log before this leader is established. The log
+    /// Plans for a learner that would get a snapshot before this leader is established; `None`: it must wait. Its log
     /// ends at `last`, beyond what this leader has applied. The leader's history has everything
     /// that is committed; but the snapshot has only what is applied, and the rest comes behind it.
     /// A learner that crashes between the two has the snapshot alone (P26).
     ///
     /// - So the learner must have nothing of that rest. Some of it may be committed with the
-    ///   learner's help, and if several learners lost it, nobody else might have it.
+    ///   learner's help, and if several learners lost it, nobody else might have it. A survivor
+    ///   gets TRUNC instead: its last epoch began with exactly the earlier transactions of this leader.
+    ///   A restarted learner could not tell these from others with the same zxids, after volumes were put back.
     /// - Its transactions that are not in the leader's history must be of an earlier epoch than
     ///   that history. With that epoch, a quorum promised to acknowledge nothing older, and its
     ///   leader had everything that was committed by then. So these transactions never were
@@ -108,13 +113,28 @@ impl Leader {
     /// - For later epochs there is no such proof: the learner or this server may be of another
     ///   ensemble. The learner has its turn if this leader fails, because the next epoch is a later
     ///   one.
-    fn may_replace(&self, common: &Common, now: Time, link: LinkId, last: Zxid) -> bool {
+    fn plan_to_take_back(
+        &self,
+        common: &Common,
+        now: Time,
+        link: LinkId,
+        last: Zxid,
+    ) -> Option<Plan> {
         let (epoch, _) = self.began_with;
         let past = self.learner(link).and_then(|it| common.pasts.get(&it));
-        let is_proven = self.claim.is_known(common)
-            || past.is_some_and(|it| common.covers(it)) && self.claim.is_unopposed(common, now);
+        let is_covered = past.is_some_and(|it| common.covers(it));
+        let is_proven =
+            self.claim.is_known(common) || is_covered && self.claim.is_unopposed(common, now);
+        if last.epoch() >= epoch || !is_proven {
+            return None;
+        }
         let rest = common.history.next_after(common.history.committed());
-        last.epoch() < epoch && rest.is_none_or(|first| last < first) && is_proven
+        if rest.is_none_or(|first| last < first) {
+            return Some(Plan::Snapshot);
+        }
+        let to = common.history.newest_up_to(last)?;
+        let is_survivor = past.is_some_and(|it| it.has_served_in(last.epoch()));
+        is_survivor.then_some(Plan::Trunc { to })
     }
 
     /// The end of the history that a quorum agrees on, or will agree on once the leader is

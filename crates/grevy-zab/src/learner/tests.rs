@@ -261,20 +261,30 @@ fn a_server_with_an_incomplete_history_asks_for_a_snapshot() {
     assert_eq!(said(&promise(&mut peer, 3, LINK)), [Zxid::ZERO]);
 }
 
-#[test]
-fn a_learner_that_is_kept_waiting_leaves_when_another_voter_needs_it() {
-    let mut peer = follower(at(1, 3), at(1, 7), 2, LINK);
+/// Hands `peer` the vote of a Grevy server.
+fn tell(peer: &mut crate::Peer, from: i64, state: PeerState, round: i64) {
     let grevy = Past {
         run: 5,
         ..Past::default()
     };
-    let tell = |peer: &mut crate::Peer, from, state, round| {
-        let mut message = says(state, from, at(1, 7));
-        let members = peer.members().committed();
-        (message.round, message.config) =
-            (round, Some(format!("{members}\n{}", grevy.line()).into()));
-        peer.handle_notification(Time(0), ServerId(from), &message);
-    };
+    let mut message = says(state, from, at(1, 7));
+    let members = peer.members().committed();
+    (message.round, message.config) = (round, Some(format!("{members}\n{}", grevy.line()).into()));
+    peer.handle_notification(Time(0), ServerId(from), &message);
+}
+
+#[test]
+fn a_grevy_leader_may_not_be_silent_for_init_limit_inside_a_snapshot() {
+    let mut peer = follower(at(1, 3), at(1, 7), 2, LINK);
+    tell(&mut peer, 2, PeerState::Leading, 1);
+    peer.handle_packet(Time(0), LINK, Packet::Snap(at(1, 9)));
+    let (link, timeout) = (LINK, core::time::Duration::from_millis(7500));
+    assert!(outputs(&mut peer).contains(&Output::LinkTimeout { link, timeout }));
+}
+
+#[test]
+fn a_learner_that_is_kept_waiting_leaves_when_another_voter_needs_it() {
+    let mut peer = follower(at(1, 3), at(1, 7), 2, LINK);
     tell(&mut peer, 2, PeerState::Leading, 1);
     assert_eq!(peer.next_timeout(), None);
     tell(&mut peer, 3, PeerState::Looking, 9);

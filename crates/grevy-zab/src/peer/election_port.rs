@@ -13,6 +13,7 @@ impl Peer {
     /// Handles a message from the election port.
     pub fn handle_notification(&mut self, now: Time, from: ServerId, message: &Notification) {
         self.common.hear_hosts(message.config.as_deref());
+        self.common.silent_voters.remove(&from);
         self.hear_past(now, from, message);
         match self.role {
             Role::Draining { .. } => self.heard.hear(now, from, message),
@@ -32,6 +33,7 @@ impl Peer {
                 self.look(now, text);
             }
             Role::Leading(leader) => {
+                leader.note_vote(&self.common, from, message);
                 let result = leader.hear(&self.common, self.round, from, message);
                 self.answer(from, message);
                 self.judge(now, result);
@@ -39,7 +41,7 @@ impl Peer {
             Role::Learning(learner) => {
                 let looks = message.state == PeerState::Looking && self.common.is_voter(from);
                 if looks && message.round != self.round {
-                    learner.hear_of_election(&mut self.common);
+                    learner.hear_of_election();
                 }
                 self.answer(from, message);
             }
@@ -56,6 +58,7 @@ impl Peer {
         }
         match &mut self.role {
             Role::Looking(election) => election.handle_peer(now, server, connected),
+            Role::Leading(leader) if !connected => leader.forget_vote(server),
             // The server is gone, so it is no use to go on trying to reach it.
             Role::Learning(learner) if !connected && learner.waits_for(server) => {
                 let text = format!(

@@ -340,7 +340,12 @@ impl Peer {
         let own = self.past();
         let common = &mut self.common;
         let before = common.pasts.remove(&from);
-        let Some(past) = Past::heard(from, message, before) else {
+        let past = Past::heard(from, message, before);
+        match past.as_ref().is_none_or(|past| past.run == 0) && common.is_voter(from) {
+            true => common.java_voters.insert(from),
+            false => common.java_voters.remove(&from),
+        };
+        let Some(past) = past else {
             return;
         };
         let accepted = i64::from(common.epochs.accepted.0);

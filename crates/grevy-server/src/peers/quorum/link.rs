@@ -38,6 +38,11 @@ const SPARE: usize = 4;
 const LINGER: Duration = Duration::from_secs(1);
 /// Time after which Linux gives up undelivered bytes by itself.
 const USUAL_DELIVERY: Duration = Duration::from_secs(15 * 60);
+/// Least time between two reports that a snapshot makes progress.
+const PROGRESS: Duration = Duration::from_millis(100);
+
+/// Tells the node that the other end takes a snapshot.
+type Flows<'a> = &'a (dyn Fn() + Sync);
 
 /// A connection, which all threads share.
 #[derive(Debug)]
@@ -318,15 +323,20 @@ impl Link {
     }
 
     /// Sends the output that other threads have left, until the connection breaks.
-    pub(super) async fn keep_sending(&self, store: &Store, max_item: usize) -> io::Error {
+    pub(super) async fn keep_sending(
+        &self,
+        store: &Store,
+        max_item: usize,
+        flows: Flows<'_>,
+    ) -> io::Error {
         loop {
-            if let Err(error) = self.send_all(store, max_item).await {
+            if let Err(error) = self.send_all(store, max_item, flows).await {
                 return error;
             }
         }
     }
 
-    async fn send_all(&self, store: &Store, max_item: usize) -> io::Result<()> {
+    async fn send_all(&self, store: &Store, max_item: usize, flows: Flows<'_>) -> io::Result<()> {
         let (sent, is_ending) = {
             let mut out = self.out.lock();
             if out.is_over {
@@ -357,15 +367,22 @@ impl Link {
                 }
             }
             Sent::UpTo(zxid) => {
-                self.send_snapshot(store, zxid, max_item).await?;
+                self.send_snapshot(store, zxid, max_item, flows).await?;
                 self.out.lock().is_streaming = false;
             }
         }
         Ok(())
     }
 
-    async fn send_snapshot(&self, store: &Store, zxid: Zxid, max_item: usize) -> io::Result<()> {
+    async fn send_snapshot(
+        &self,
+        store: &Store,
+        zxid: Zxid,
+        max_item: usize,
+        flows: Flows<'_>,
+    ) -> io::Result<()> {
         let mut chunks = snapshot_out::read(store.clone(), zxid, max_item)?;
+        let mut told = Instant::now();
         while let Some(chunk) = chunks.recv().await {
             let chunk = chunk?;
             let mut rest = chunk.as_slice();
@@ -376,6 +393,10 @@ impl Link {
                         rest = &rest[n..];
                         // An end that reads is alive, even if it is silent.
                         self.hear();
+                        if told.elapsed() >= PROGRESS {
+                            told = Instant::now();
+                            flows();
+                        }
                     }
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                     Err(error) => return Err(error),

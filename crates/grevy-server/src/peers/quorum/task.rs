@@ -58,9 +58,11 @@ impl Task {
             .field_limit
             .saturating_mul(2)
             .saturating_add(4096);
+        let events = self.events.clone();
+        let flows = || events.link_flows(link.id());
         let ended = tokio::select! {
             error = self.receive(&mut reader) => error,
-            error = link.keep_sending(&store, max_item) => error,
+            error = link.keep_sending(&store, max_item, &flows) => error,
             () = link.linger() => io::ErrorKind::TimedOut.into(),
         };
         self.links.remove(link.id());

@@ -1,0 +1,141 @@
+//! Faults of all kinds hit single steps of elections, and a minority then stays away. `initLimit` is an hour, so any
+//! wait for that limit shows.
+
+use super::bare::{await_service, with_init_limit};
+use super::restart;
+use crate::election;
+use crate::partition::{self, Block};
+use crate::run::{Outcome, play};
+use crate::server::{Server, Threads};
+use crate::world::World;
+use grevy_zab::{Part, Phase};
+use std::time::Duration;
+
+/// `initLimit`, in ticks of 200 ms.
+const INIT_TICKS: u32 = 18_000;
+/// Longest time until the others serve: some waits for silent servers, of five seconds or more each.
+const BOUND: Duration = Duration::from_secs(40);
+/// Longest wait for the next steps of an election.
+const STEPS: Duration = Duration::from_millis(400);
+
+/// The way in which a server fails.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outage {
+    /// The process ends, and so do its connections.
+    Killed,
+    /// The process stands still.
+    Frozen,
+    /// The process runs, and the network drops its packets in both directions.
+    CutOff,
+    /// The process runs and answers, and its disk finishes nothing.
+    DiskHangs,
+}
+
+impl Outage {
+    /// All ways.
+    pub const ALL: [Self; 4] = [Self::Killed, Self::Frozen, Self::CutOff, Self::DiskHangs];
+}
+
+/// Runs the scene with three or five voters. `outage` hits those that stay away.
+pub fn interrupted_elections(seed: u64, outage: Outage) -> Outcome {
+    let voters = if seed.is_multiple_of(3) { 5 } else { 3 };
+    let mut options = with_init_limit(seed, voters, INIT_TICKS);
+    (options.clients, options.think, options.requests) = (2, 100_000, 10_000);
+    play(options, |world| {
+        world.run_for(Duration::from_secs(1));
+        // Some servers miss writes and elections, and return only when the others have begun without them.
+        let mut late = Vec::new();
+        for _ in 0..world.random.below(voters as u64 / 2 + 1) {
+            late.push(strike(world, &late, Outage::Killed, BOUND));
+            world.run_for(Duration::from_millis(300));
+        }
+        for _ in 0..world.random.between(1, 4) {
+            await_changes(world);
+            late.push(strike(world, &late, Outage::Killed, BOUND));
+            let back = late.swap_remove(world.random.index(late.len()));
+            await_changes(world);
+            restart(world, back);
+        }
+        match world.random.percent(60) {
+            true => await_transfer(world),
+            false => await_changes(world),
+        }
+        let mut away = Vec::new();
+        for _ in 0..voters / 2 {
+            let spared = [away.as_slice(), &late].concat();
+            away.push(strike(world, &spared, outage, BOUND + BOUND / 8));
+            await_changes(world);
+        }
+        late.into_iter().for_each(|at| restart(world, at));
+        let over = world.ctx.schedule.now() + BOUND + BOUND / 8;
+        await_service(world, &away, BOUND);
+        world.heal();
+        // Real servers keep dialling each other's election ports.
+        for from in away {
+            let others = (0..voters).filter(|to| *to != from);
+            others.for_each(|to| election::dial(&mut world.ctx, from, to));
+        }
+        if matches!(outage, Outage::Frozen | Outage::DiskHangs) {
+            world.run_for(over - world.ctx.schedule.now());
+        }
+        await_service(world, &[], BOUND);
+        world.run_for(Duration::from_secs(1));
+        world.finish();
+    })
+}
+
+/// Lets a server fail that is not `spared`, mostly one that leads or is about to. Returns the server.
+fn strike(world: &mut World, spared: &[usize], outage: Outage, time: Duration) -> usize {
+    let count = world.servers.len();
+    let others: Vec<usize> = (0..count).filter(|at| !spared.contains(at)).collect();
+    let leads = |at: &usize| {
+        let part = world.servers[*at].node().map(|node| node.peer().part());
+        matches!(part, Some(Part::PreparingToLead | Part::Leading { .. }))
+    };
+    let leader = others.iter().copied().find(leads);
+    let at = leader.filter(|_| world.random.percent(50));
+    let at = at.unwrap_or_else(|| *world.random.pick(&others));
+    let (server, ctx) = (&mut world.servers[at], &mut world.ctx);
+    let micros = time.as_micros() as u64;
+    crate::trace!(ctx.trace, ctx.schedule.now(), "s{at} fails: {outage:?}");
+    match outage {
+        Outage::Killed => {
+            server.stays_down = true;
+            server.kill(ctx);
+        }
+        Outage::Frozen => server.pause(ctx, micros),
+        Outage::DiskHangs => server.starved = Some((Threads::Storage, ctx.schedule.now() + time)),
+        Outage::CutOff => partition::begin(ctx, Block::around(at, count), micros),
+    }
+    at
+}
+
+/// Runs until the servers have made a few steps towards a leader.
+fn await_changes(world: &mut World) {
+    let progress = |server: &Server| {
+        let peer = server.node()?.peer();
+        Some((peer.phase(), peer.epochs(), peer.link_count()))
+    };
+    let end = world.ctx.schedule.now() + STEPS;
+    for _ in 0..world.random.below(5 * world.servers.len() as u64) {
+        let before: Vec<_> = world.servers.iter().map(progress).collect();
+        let is_same = |world: &World| world.servers.iter().map(progress).eq(before.clone());
+        while world.ctx.schedule.now() < end && is_same(world) {
+            world.step();
+        }
+    }
+}
+
+/// Runs until a server sends or receives the history, and a few events further.
+fn await_transfer(world: &mut World) {
+    let end = world.ctx.schedule.now() + STEPS;
+    let transfers = |server: &Server| {
+        server.node().map(|node| node.peer().phase()) == Some(Phase::Synchronisation)
+    };
+    while world.ctx.schedule.now() < end && !world.servers.iter().any(transfers) {
+        world.step();
+    }
+    for _ in 0..world.random.below(10) {
+        world.step();
+    }
+}
