@@ -394,6 +394,13 @@ impl Node {
                         c.close(CloseReason::SessionClosed(session));
                     });
                 }
+                let has_expired = origin.is_none() && header.cxid == Xid(0);
+                if has_expired
+                    && !self.peer.leads()
+                    && let Some(home) = self.clock.recent_owner(session, now.time)
+                {
+                    clients.expired(session, self.clock.timeout(session), home);
+                }
                 self.global_ended(session);
                 if let Some(client) = self.clock.remove(session) {
                     let reason = CloseReason::SessionExpired(session);

@@ -1,9 +1,12 @@
 //! The node's access to a server's connections.
 
 use crate::connection::{ClientId, Connection};
+use crate::session_clock::Owner;
 use crate::time::Time;
 use alloc::collections::BTreeMap;
 use core::cell::RefCell;
+use core::time::Duration;
+use grevy_proto::SessionId;
 
 /// Access to connections by id. The server puts a lock around each, the simulator a cell. After `f`
 /// has run, the implementation makes sure that the connection's output is sent.
@@ -13,7 +16,7 @@ pub trait Clients {
 
     /// When the client was last heard; `None` if the connection has ended. Called before a session
     /// ends. Data that has arrived counts even if nobody has handled it yet: if any came since the
-    /// last call, the client was heard now.
+    /// last call, the client was heard when that data came, or later.
     fn heard(&self, client: ClientId) -> Option<Time> {
         self.with(client, |c| c.heard())
     }
@@ -33,6 +36,10 @@ pub trait Clients {
     /// Sends the connection's output now, because the rest of the node's call takes long. Also makes the
     /// connection go on if it accepts frames again.
     fn hurry(&self, _client: ClientId) {}
+
+    /// Notes for the log that a session has expired, whose client was last at `home`. A learner tells of its own clients, because
+    /// the leader does not know their addresses.
+    fn expired(&self, _session: SessionId, _timeout: Duration, _home: Owner) {}
 
     /// Lets connections come and go, because the node needs none of them for a while.
     fn release(&self) {}

@@ -8,6 +8,7 @@ use crate::effort;
 use crate::node::Node;
 use crate::output::Output;
 use crate::request::{Asker, Request};
+use crate::session_clock::Owner;
 use crate::time::{Now, Time};
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -85,6 +86,11 @@ impl Node {
         small.into_iter().chain(large).min()
     }
 
+    /// The time for which the sessions of a lost learner are kept. That learner holds its clients for a while, and these must then come back.
+    pub(crate) fn wait_for_lost_learner(&self) -> Duration {
+        self.patience() + self.config.tick
+    }
+
     /// Ends some sessions of each line. `events` tells how many events the end of a session causes.
     pub(crate) fn expire(
         &mut self,
@@ -93,8 +99,7 @@ impl Node {
         clients: &impl Clients,
         events: impl Fn(SessionId) -> usize,
     ) {
-        // A learner that has lost its leader holds its clients for a while. These need time to come back afterwards.
-        let held = self.patience() + self.config.tick;
+        let held = self.wait_for_lost_learner();
         self.reports
             .retain(|link, last| self.peer.serves_learner(*link) || now.time - *last < held);
         self.expiry.small = self
@@ -102,13 +107,13 @@ impl Node {
             .unwrap_or_else(|| {
                 let mut small = self.unheard_small(now, tree, clients).into_iter();
                 let oldest = self.clock.next_deadline();
-                self.end_some(now, tree, oldest, &events, |_| small.next())
+                self.end_some(now, tree, clients, oldest, &events, |_| small.next())
             });
         self.expiry.large = self
             .rest_on(now, tree, self.expiry.large)
             .unwrap_or_else(|| {
                 let oldest = self.clock.oldest_aside();
-                self.end_some(now, tree, oldest, &events, |node| {
+                self.end_some(now, tree, clients, oldest, &events, |node| {
                     let next = node.clock.take_aside(now.time, clients, &node.reports);
                     clients.release();
                     next
@@ -142,11 +147,25 @@ impl Node {
         small
     }
 
+    /// The place at which a leader has last known a session. A client that only reads shows only in reports.
+    fn last_home(&self, session: SessionId) -> Owner {
+        let reporter = || {
+            self.peer
+                .learner(self.clock.reporter(session)?)
+                .map(Owner::Learner)
+        };
+        self.clock
+            .owner(session)
+            .or_else(reporter)
+            .unwrap_or(Owner::Gone)
+    }
+
     /// Ends a batch of the sessions from `next`, whose earliest deadline is `oldest`. Returns the rest that follows.
     fn end_some(
         &mut self,
         now: Now,
         tree: &Tree,
+        clients: &impl Clients,
         oldest: Option<Time>,
         events: impl Fn(SessionId) -> usize,
         mut next: impl FnMut(&mut Self) -> Option<SessionId>,
@@ -160,6 +179,11 @@ impl Node {
             batch.ended += 1 + effort::ephemerals_of(session, tree);
             batch.told += if is_late { 0 } else { events(session) };
             self.outputs.push_back(Output::Expired(session));
+            clients.expired(
+                session,
+                self.clock.timeout(session),
+                self.last_home(session),
+            );
             let close = Request::own(session, OpCode::CloseSession, Vec::new());
             self.decide(now, tree, Asker::Node, &close);
             self.clock.start_closing(session);

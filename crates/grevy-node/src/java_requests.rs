@@ -5,10 +5,12 @@
 //! the same way. So it keeps a line for each such server, and takes [turns](crate::turns) in that server's place.
 //!
 //! Requests keep their order, and are lost with their link, as in a slow network. Learners of Grevy's first release get a line, too.
+//! A REVALIDATE never waits, or it could take a session back from its next server. The requests that it passes are refused
+//! if the session was elsewhere meanwhile. Otherwise they stay valid: more of the same connection may come behind the REVALIDATE.
 
-use crate::clients::Clients;
 use crate::effort::{self, LONG, VERY_LONG};
-use crate::node::{Node, millis};
+use crate::node::Node;
+use crate::request::{Asker, Request};
 use crate::time::{Now, Time};
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -28,27 +30,22 @@ const MOST_REQUESTS: usize = 4096;
 /// Time after which a long write goes on without its turn. All clients of its server wait behind that write.
 const PATIENCE: Duration = Duration::from_millis(500);
 
-/// A learner's message that must not pass earlier requests of the same session.
+/// A request in line.
 #[derive(Debug)]
-enum Message {
-    Request(Box<Forwarded>),
-    Revalidate { session: SessionId, timeout: i32 },
+struct Waiting {
+    request: Box<Forwarded>,
+    /// Whether its session was at another server since. The request must not take effect behind later ones (P1, P20).
+    is_left: bool,
 }
 
-impl Message {
-    /// Whether a later REVALIDATE for this session must not pass the message.
-    fn precedes(&self, session: SessionId) -> bool {
-        match self {
-            Self::Request(request) => request.session == session,
-            Self::Revalidate { .. } => true,
-        }
+impl Waiting {
+    fn is(&self, op: OpCode) -> bool {
+        self.request.op == op.wire()
     }
 
     /// The length in bytes, and the [effort](effort::of_record).
     fn size(&self) -> (usize, usize) {
-        let Self::Request(request) = self else {
-            return (0, 0);
-        };
+        let request = &self.request;
         let effort = OpCode::from_wire(request.op).map(|op| effort::of_record(op, &request.record));
         let bytes = request.record.len() + crate::auth::len(&request.ids);
         (bytes, effort.unwrap_or(0))
@@ -61,21 +58,25 @@ pub(crate) struct JavaRequests(BTreeMap<LinkId, Line>);
 
 #[derive(Debug, Default)]
 struct Line {
-    waiting: VecDeque<Message>,
-    /// Bytes of the waiting messages.
+    waiting: VecDeque<Waiting>,
+    /// Bytes of the waiting requests.
     bytes: usize,
     /// The server's writes that are not applied yet, each with its cost.
     under_way: VecDeque<(Zxid, usize)>,
     /// The sum of these costs.
     cost: usize,
-    /// The time at which a turn was asked for the first waiting message.
+    /// The time at which a turn was asked for the first waiting request.
     asked: Option<Time>,
 }
 
 impl Line {
-    fn push(&mut self, message: Message) {
-        self.bytes += message.size().0;
-        self.waiting.push_back(message);
+    fn push(&mut self, request: Box<Forwarded>) {
+        let waiting = Waiting {
+            request,
+            is_left: false,
+        };
+        self.bytes += waiting.size().0;
+        self.waiting.push_back(waiting);
     }
 
     fn is_too_long(&self) -> bool {
@@ -91,6 +92,21 @@ impl JavaRequests {
             let costs = line.under_way.drain(..done).map(|(_, cost)| cost);
             line.cost -= costs.sum::<usize>();
         }
+    }
+
+    /// Notes that a session comes back from another server to the one behind `link`.
+    pub fn came_back(&mut self, link: LinkId, session: SessionId) {
+        let line = self.0.get_mut(&link);
+        let waiting = line.into_iter().flat_map(|line| &mut line.waiting);
+        for it in waiting.filter(|it| it.request.session == session) {
+            it.is_left = !it.is(OpCode::CreateSession) && !it.is(OpCode::Sync);
+        }
+    }
+
+    /// Whether the opening of a session waits in line, as after the upgrade of a local session.
+    pub fn opens(&self, link: LinkId, session: SessionId) -> bool {
+        let mut waiting = self.0.get(&link).into_iter().flat_map(|line| &line.waiting);
+        waiting.any(|it| it.request.session == session && it.is(OpCode::CreateSession))
     }
 
     /// Forgets the line of a link that has ended.
@@ -111,55 +127,33 @@ impl Node {
         &mut self,
         now: Now,
         tree: &Tree,
-        clients: &impl Clients,
         link: LinkId,
         request: Box<Forwarded>,
     ) {
         let line = self.java_requests.0.entry(link).or_default();
-        line.push(Message::Request(request));
-        self.advance_line(now, tree, clients, link);
+        line.push(request);
+        self.advance_line(now, tree, link);
     }
 
-    /// Puts a REVALIDATE in line if a request of its session or another REVALIDATE waits there. Returns whether that is so.
-    /// A Java follower that serves observers needs the answers in order.
-    pub(crate) fn holds_revalidation(
-        &mut self,
-        now: Time,
-        link: LinkId,
-        session: SessionId,
-        timeout: i32,
-    ) -> bool {
-        let must_wait = |line: &&mut Line| line.waiting.iter().any(|it| it.precedes(session));
-        let Some(line) = self.java_requests.0.get_mut(&link).filter(must_wait) else {
-            return false;
-        };
-        line.push(Message::Revalidate { session, timeout });
-        self.clock
-            .reported(session, millis(timeout), link, now, &self.reports);
-        true
-    }
-
-    /// Counts the clients as heard that wait in a line to resume their sessions. Their server does not report them yet.
-    pub(crate) fn hear_held_revalidations(&mut self, now: Time, link: LinkId) {
+    /// Counts the sessions as heard whose syncs wait in line. Grevy's first release resumes and reports a session only after a sync.
+    pub(crate) fn hear_waiting_syncs(&mut self, now: Time, link: LinkId) {
         let line = self.java_requests.0.get(&link);
-        for message in line.into_iter().flat_map(|line| &line.waiting) {
-            if let Message::Revalidate { session, timeout } = *message {
-                self.clock
-                    .reported(session, millis(timeout), link, now, &self.reports);
-            }
+        let waiting = line.into_iter().flat_map(|line| &line.waiting);
+        for sync in waiting.filter(|it| it.is(OpCode::Sync)) {
+            self.clock.heard(sync.request.session, now);
         }
     }
 
-    /// The time at which a waiting message may go on, unless all wait for writes under way.
+    /// The time at which a waiting request may go on, unless all wait for writes under way.
     pub(crate) fn java_requests_due(&self) -> Option<Time> {
         let links = self.java_requests.0.keys();
         links.filter_map(|link| self.line_due(*link)).min()
     }
 
-    /// Handles the waiting messages that may go on.
-    pub(crate) fn advance_java_requests(&mut self, now: Now, tree: &Tree, clients: &impl Clients) {
+    /// Handles the waiting requests that may go on.
+    pub(crate) fn advance_java_requests(&mut self, now: Now, tree: &Tree) {
         for link in self.java_requests.0.keys().copied().collect::<Vec<_>>() {
-            self.advance_line(now, tree, clients, link);
+            self.advance_line(now, tree, link);
         }
     }
 
@@ -179,21 +173,21 @@ impl Node {
         }
     }
 
-    fn advance_line(&mut self, now: Now, tree: &Tree, clients: &impl Clients, link: LinkId) {
+    fn advance_line(&mut self, now: Now, tree: &Tree, link: LinkId) {
         while self.line_due(link).is_some_and(|due| due <= now.time)
             && let Some(line) = self.java_requests.0.get_mut(&link)
-            && let Some(message) = line.waiting.pop_front()
+            && let Some(waiting) = line.waiting.pop_front()
         {
-            let (bytes, effort) = message.size();
+            let (bytes, effort) = waiting.size();
             let has_asked = line.asked.take().is_some();
             if effort >= LONG && !has_asked && self.turns.are_taken(now.time) {
                 line.asked = Some(now.time);
-                line.waiting.push_front(message);
+                line.waiting.push_front(waiting);
                 self.ask_turn_for(now, tree, link);
                 continue;
             }
             line.bytes -= bytes;
-            self.pass_message(now, tree, clients, link, message);
+            self.pass_request(now, tree, link, waiting);
             if has_asked {
                 self.end_turn_for(now, tree, link);
             }
@@ -201,22 +195,16 @@ impl Node {
         }
     }
 
-    /// Handles a message as if it had just arrived. A write then takes up room.
-    fn pass_message(
-        &mut self,
-        now: Now,
-        tree: &Tree,
-        clients: &impl Clients,
-        link: LinkId,
-        message: Message,
-    ) {
-        let (before, (bytes, effort)) = (self.queued, message.size());
-        match message {
-            _ if !self.peer.serves_learner(link) => self.java_requests.forget(link),
-            Message::Request(request) => self.handle_request(now, tree, link, *request),
-            Message::Revalidate { session, timeout } => {
-                self.revalidate(now, clients, link, session, timeout);
-            }
+    /// Handles a request as if it had just arrived. A write then takes up room.
+    fn pass_request(&mut self, now: Now, tree: &Tree, link: LinkId, waiting: Waiting) {
+        let (before, (bytes, effort)) = (self.queued, waiting.size());
+        if !self.peer.serves_learner(link) {
+            self.java_requests.forget(link);
+        } else if waiting.is_left {
+            let asker = Asker::Learner { has_session: false };
+            self.decide(now, tree, asker, &Request::from(*waiting.request));
+        } else {
+            self.handle_request(now, tree, link, *waiting.request);
         }
         if self.queued > before
             && let Some(line) = self.java_requests.0.get_mut(&link)

@@ -111,7 +111,7 @@ impl Node {
         }
     }
 
-    /// Reports that a long packet from another server is still arriving.
+    /// Reports that a long packet from another server is still arriving, or that a learner keeps taking its snapshot.
     pub fn link_flows(&mut self, now: Now, clients: &impl Clients, link: LinkId) {
         if self.failure.is_some() {
             return;
@@ -144,7 +144,7 @@ impl Node {
             Packet::Request(request) => {
                 self.peer.heard(now.time, link);
                 if from_learner && self.peer.serves_java(link) {
-                    self.java_request(now, tree, clients, link, request);
+                    self.java_request(now, tree, link, request);
                 } else if from_learner {
                     self.handle_request(now, tree, link, *request);
                 } else if self.relays_for(link) {
@@ -163,9 +163,7 @@ impl Node {
                     self.turn_message(now, tree, link, timeout);
                 } else if from_learner {
                     self.tally.revalidations += 1;
-                    if !self.holds_revalidation(now.time, link, session, timeout) {
-                        self.revalidate(now, clients, link, session, timeout);
-                    }
+                    self.revalidate(now, clients, link, session, timeout);
                 } else if self.relays_for(link) {
                     self.relay_revalidation(clients, link, session, timeout);
                 } else if from_leader && timeout == MOVED {

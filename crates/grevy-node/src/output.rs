@@ -36,7 +36,7 @@ pub enum Output {
     Service(Service),
     /// Close the connections of all clients, after sending the replies that are ready.
     DropClients,
-    /// For the server's log: the session expired.
+    /// For the server's metrics: the session expired. [`Clients::expired`](crate::Clients::expired) has the details.
     Expired(SessionId),
     /// For the audit log: a change that the server made itself.
     Audited(Audited),

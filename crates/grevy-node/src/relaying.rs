@@ -37,6 +37,8 @@ pub(crate) struct Revalidations {
 /// The reports of one observer.
 #[derive(Debug, Default)]
 struct Reported {
+    /// The observer, which may have lost its link since.
+    observer: Option<ServerId>,
     /// Time of the last one.
     at: Time,
     /// The live sessions, each with its timeout and the time of the report that named it last.
@@ -209,7 +211,7 @@ impl Node {
     /// Notes sessions that an observer heard; the next ping reports them to the leader.
     pub(crate) fn relay_heard(&mut self, now: Now, link: LinkId, heard: &[(SessionId, i32)]) {
         let reported = self.revalidations.reports.entry(link).or_default();
-        reported.at = now.time;
+        (reported.at, reported.observer) = (now.time, self.peer.observer(link));
         // Most answers to the pings for syncs name nobody.
         if heard.is_empty() {
             return;
@@ -235,14 +237,15 @@ impl Node {
     /// leader this follower is punctual, so it would not wait for them. Each session is returned until
     /// its timeout after the last report that named it, and so ends after twice that time.
     pub(crate) fn heard_by_late(&mut self, now: Now) -> Vec<(SessionId, i32)> {
+        let held = self.wait_for_lost_learner();
         let Revalidations { homes, reports, .. } = &mut self.revalidations;
-        reports.retain(|link, _| self.peer.serves_observer(*link));
+        reports.retain(|link, it| self.peer.serves_observer(*link) || now.time - it.at < held);
         let mut all = Vec::new();
         for (link, reported) in reports {
             if now.time - reported.at <= self.config.tick {
                 continue;
             }
-            let observer = self.peer.observer(*link);
+            let observer = self.peer.observer(*link).or(reported.observer);
             let is_there =
                 |session: &SessionId| homes.get(session).is_none_or(|home| *home == observer);
             for (session, (timeout, at)) in &reported.heard {

@@ -103,7 +103,9 @@ impl Node {
             // Clients send something three times per timeout. After a longer silence, frames may
             // wait unread.
             let half = Duration::from_millis(u64::from(timeout / 2));
-            last >= since || now.time - last > half && clients.heard(client) >= Some(since)
+            let is_first_look = since - last <= half;
+            let is_new = |heard: Time| heard >= since || is_first_look && heard > last;
+            last >= since || now.time - last > half && clients.heard(client).is_some_and(is_new)
         };
         heard.extend(
             self.clock
@@ -118,7 +120,7 @@ impl Node {
     /// Handles a learner's report of the sessions that it heard.
     pub(crate) fn sessions_heard(&mut self, now: Now, link: LinkId, heard: &[(SessionId, i32)]) {
         self.reports.insert(link, now.time);
-        self.hear_held_revalidations(now.time, link);
+        self.hear_waiting_syncs(now.time, link);
         for (session, timeout) in heard {
             let timeout = Duration::from_millis(u64::try_from(*timeout).unwrap_or(0));
             self.clock

@@ -52,6 +52,8 @@ struct Session {
     /// Whether its newest request that took effect came in through another server than the
     /// connection that serves it here.
     asked_elsewhere: bool,
+    /// Whether its deadline was put off for a pause of this server, and not for a sign of life since.
+    is_excused: bool,
 }
 
 impl Session {
@@ -64,6 +66,7 @@ impl Session {
             other_reporter: None,
             closing: false,
             asked_elsewhere: false,
+            is_excused: false,
         }
     }
 
@@ -77,6 +80,12 @@ impl Session {
             Some(Owner::Client(client)) => Some(client),
             _ => None,
         }
+    }
+
+    /// Moves the deadline on for a sign of life.
+    fn renew(&mut self, id: SessionId, deadline: Time, deadlines: &mut Deadlines) {
+        self.is_excused &= deadline <= self.deadline;
+        self.put_off(id, deadline, deadlines);
     }
 
     /// Moves the deadline on, and never back. `id` names this session among the `deadlines`.
@@ -206,7 +215,7 @@ impl SessionClock {
         } else {
             (entry.timeout_ms, entry.reporter) = (millis(timeout), Some(link));
         }
-        entry.put_off(session, deadline, &mut self.deadlines);
+        entry.renew(session, deadline, &mut self.deadlines);
     }
 
     /// Replaces all sessions, as this server begins to serve. Each has its full timeout from `now`,
@@ -300,8 +309,9 @@ impl SessionClock {
 
     /// Moves the session's deadline to its timeout after `heard`, never back.
     pub fn heard(&mut self, session: SessionId, heard: Time) {
-        if let Some(entry) = self.sessions.get(&session) {
-            self.put_off(session, self.deadline(heard, entry.timeout()));
+        if let Some(entry) = self.sessions.get_mut(&session) {
+            let deadline = next_tick(heard + entry.timeout(), self.tick);
+            entry.renew(session, deadline, &mut self.deadlines);
         }
     }
 
@@ -349,6 +359,20 @@ impl SessionClock {
     /// Where the session is at home, as far as that is known.
     pub fn owner(&self, session: SessionId) -> Option<Owner> {
         self.sessions.get(&session)?.owner
+    }
+
+    /// The owner, unless the client has left this server so long ago that it must have been at another one since.
+    pub(crate) fn recent_owner(&self, session: SessionId, now: Time) -> Option<Owner> {
+        let entry = self.sessions.get(&session)?;
+        let is_recent = now < entry.deadline + entry.timeout() + self.tick;
+        entry
+            .owner
+            .filter(|owner| *owner != Owner::Gone || is_recent)
+    }
+
+    /// The link of the learner that has reported the session last.
+    pub(crate) fn reporter(&self, session: SessionId) -> Option<LinkId> {
+        self.sessions.get(&session)?.reporter
     }
 
     /// The connection that serves the session.
@@ -453,6 +477,9 @@ impl SessionClock {
     /// Gives all sessions time to be heard after a `pause` in which this server could hear nobody. Each gets at least a
     /// tick from `now`. Pings may have been lost meanwhile, so a session also gets the time until its next one. That
     /// is a third of its timeout, but no more than the pause has taken from the session.
+    ///
+    /// Further pauses in the same silence add only their length. Otherwise a server that keeps pausing would end no session.
+    /// A `pause` of zero has an unknown length.
     pub(crate) fn make_up_for(&mut self, pause: Duration, now: Time, heard: Hearing<'_>) {
         let tick = self.tick;
         for (id, entry) in &mut self.sessions {
@@ -463,7 +490,12 @@ impl SessionClock {
             let heard = entry.client().and_then(heard);
             let end = heard.map_or(entry.deadline, |heard| heard + entry.timeout());
             let lost = most.min(end + pause - now);
-            entry.put_off(*id, next_tick(now + tick + lost, tick), &mut self.deadlines);
+            let mut deadline = next_tick(now + tick + lost, tick);
+            if entry.is_excused && end <= entry.deadline && !pause.is_zero() {
+                deadline = deadline.min(entry.deadline + pause);
+            }
+            entry.is_excused = true;
+            entry.put_off(*id, deadline, &mut self.deadlines);
         }
     }
 
@@ -477,6 +509,11 @@ impl SessionClock {
     ) -> Vec<(SessionId, Option<ClientId>)> {
         let ended = self.unheard(now, most, clients, &BTreeMap::new());
         for (session, _) in &ended {
+            clients.expired(
+                *session,
+                self.timeout(*session),
+                self.owner(*session).unwrap_or(Owner::Gone),
+            );
             self.remove(*session);
         }
         ended

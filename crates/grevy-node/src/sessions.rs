@@ -11,7 +11,7 @@ use crate::forwarding::{Kind, Waiting, sync_request};
 use crate::node::Node;
 use crate::output::Service;
 use crate::request::{Asker, Request};
-use crate::session_clock::Hearing;
+use crate::session_clock::{Hearing, Owner};
 use crate::time::{Now, Time};
 use crate::watches::Watches;
 use core::time::Duration;
@@ -268,13 +268,17 @@ impl Node {
         let timeout = crate::node::millis(timeout);
         let learner = self.learner(link);
         self.reports.entry(link).or_insert(now.time);
+        let home = self.clock.owner(session);
+        if home.is_some_and(|home| home != Owner::Learner(learner)) {
+            self.java_requests.came_back(link, session);
+        }
         let moved = self
             .clock
             .move_to(session, learner, link, timeout, now.time);
         if let Some(Some(previous)) = moved {
             clients.with(previous, |c| c.close(CloseReason::SessionMoved(session)));
         }
-        let valid = moved.is_some();
+        let valid = moved.is_some() || self.java_requests.opens(link, session);
         self.peer.send(link, Packet::Revalidated { session, valid });
     }
 
@@ -376,7 +380,7 @@ impl Node {
         if self.turns.due().is_some_and(|due| now.time >= due) {
             self.give_turn(now, tree);
         }
-        self.advance_java_requests(now, tree, clients);
+        self.advance_java_requests(now, tree);
         self.keep_pace(now);
         self.wait_for_watchers(now, clients);
         if self.service == Service::Paused && now.time >= self.paused_since + self.patience() {

@@ -10,11 +10,13 @@ use crate::clients::Clients;
 use crate::config::NodeConfig;
 use crate::connection::{ClientId, Connection};
 use crate::exclusive::Exclusive;
+use crate::session_clock::Owner;
 use crate::slow_watchers::{Flood, MOST_WATCHERS};
 use crate::time::Time;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cell::{Cell, RefCell};
+use core::time::Duration;
 use grevy_proto::SessionId;
 use grevy_tree::Tree;
 use grevy_tree::watch::WatcherId;
@@ -264,6 +266,10 @@ impl<C: Clients> Clients for Collector<'_, C> {
 
     fn hurry(&self, client: ClientId) {
         self.clients.hurry(client);
+    }
+
+    fn expired(&self, session: SessionId, timeout: Duration, home: Owner) {
+        self.clients.expired(session, timeout, home);
     }
 }
 

@@ -226,3 +226,21 @@ fn a_session_stays_at_home_until_it_moves() {
     assert!(clock.admit(S, three));
     assert!(!clock.admit(S, two));
 }
+
+#[test]
+fn repeated_pauses_keep_only_a_session_that_is_heard() {
+    let (timeout, pause) = (Duration::from_secs(10), Duration::from_secs(2));
+    for (is_heard, expected) in [(false, Some(20_000)), (true, None)] {
+        let mut clock = SessionClock::new(Duration::from_secs(2));
+        clock.open(S, timeout, ms(0));
+        // The server runs for two seconds between its pauses.
+        let ends = (2000..200_000).step_by(4000).find_map(|woke| {
+            clock.make_up_for(pause, ms(woke), &|_| None);
+            if is_heard && woke % 3 == 0 {
+                clock.heard(S, ms(woke + 1000));
+            }
+            clock.next_deadline().filter(|at| *at <= ms(woke + 2000))
+        });
+        assert_eq!(ends, expected.map(ms));
+    }
+}

@@ -106,24 +106,34 @@ fn a_waiting_write_has_no_effect_after_its_session_has_left_and_come_back() {
 }
 
 #[test]
-fn a_session_without_waiting_requests_passes_the_line_unless_another_revalidation_waits() {
-    for another_waits in [false, true] {
-        let Flooded {
-            mut cluster,
-            leader,
-            java,
-            writer,
-            idle,
-            ..
-        } = Flooded::new(1);
-        let [writing, idle] = [writer, idle].map(|it| cluster.session(java, it).unwrap());
-        if another_waits {
-            cluster.resume(java, writing);
-        }
-        let left = cluster.resume(leader, idle);
-        cluster.resume(java, idle);
-        cluster.finish_all();
-        assert_eq!(cluster.closing(leader, left).is_none(), another_waits);
+fn an_attempt_behind_waiting_requests_does_not_take_a_session_from_its_next_server() {
+    for step in 1..3 {
+        let mut it = Flooded::new(1);
+        let session = it.cluster.session(it.java, it.writer).unwrap();
+        let next = (it.java + step) % 3;
+        let [given_up, live] = [it.java, next].map(|at| {
+            let client = it.cluster.resume(at, session);
+            it.cluster.finish_all();
+            client
+        });
+        it.cluster.disconnect(it.java, given_up);
+        it.drain();
+        it.cluster.create(next, live, "/moved");
+        it.drain();
+        assert!(it.cluster.exists(it.leader, "/moved"));
+        assert!(!it.cluster.exists(it.leader, "/last"));
+    }
+}
+
+#[test]
+fn sessions_move_at_once_although_requests_wait() {
+    let mut it = Flooded::new(1);
+    for client in [it.writer, it.idle] {
+        let session = it.cluster.session(it.java, client).unwrap();
+        let left = it.cluster.resume(it.leader, session);
+        it.cluster.resume(it.java, session);
+        it.cluster.finish_all();
+        assert!(it.cluster.closing(it.leader, left).is_some());
     }
 }
 
@@ -174,4 +184,15 @@ fn a_session_lasts_while_its_client_waits_in_line_to_resume_it() {
     it.cluster.ask_with_timeout(it.java, session, false, 1000);
     it.cluster.run_for(16 * TICK);
     assert!(it.cluster.node(it.leader).clock().is_open(session));
+}
+
+/// A Java follower's REVALIDATE can pass requests of the old connection. Refusing only earlier ones would leave a hole.
+#[test]
+fn waiting_writes_stay_valid_if_the_client_comes_back_to_the_same_server() {
+    let mut it = Flooded::new(1);
+    let session = it.cluster.session(it.java, it.writer).unwrap();
+    it.cluster.resume(it.java, session);
+    it.cluster.finish_all();
+    it.drain();
+    assert!(it.cluster.exists(it.leader, "/last"));
 }

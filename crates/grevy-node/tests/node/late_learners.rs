@@ -99,24 +99,40 @@ fn a_session_that_was_resumed_with_a_longer_timeout_keeps_it_under_a_new_leader(
 /// The follower keeps the connection for two ticks. Its client gives up after two thirds of its timeout.
 #[test]
 fn a_session_outlasts_the_time_for_which_a_lost_follower_holds_its_client() {
-    for offset in (0..500).step_by(50).map(Duration::from_millis) {
-        let (mut cluster, [leader, follower, _]) = started(|_| {});
+    lose_learner(false, Duration::from_millis(870));
+}
+
+/// The observer's master can only report sessions as heard, so a dead one lasts its timeout longer.
+#[test]
+fn a_session_outlasts_the_time_for_which_an_observer_without_its_master_holds_its_client() {
+    lose_learner(true, Duration::from_millis(1870));
+}
+
+/// Cuts a learner off. One client resumes its session, and that of another must end within `rest` afterwards.
+fn lose_learner(is_observer: bool, rest: Duration) {
+    for offset in (0..500).step_by(20).map(Duration::from_millis) {
+        let (mut cluster, [leader, follower, _]) =
+            started(|it| it.limits.observer_masters = is_observer);
+        let at = if is_observer { OBSERVER } else { follower };
         cluster.run_for(offset);
-        let clients =
-            [(); 2].map(|()| cluster.ask_with_timeout(follower, SessionId::NONE, false, 1000));
+        let clients = [(); 2].map(|()| cluster.ask_with_timeout(at, SessionId::NONE, false, 1000));
         cluster.finish_all();
-        let [live, dead] = clients.map(|client| cluster.session(follower, client).unwrap());
+        let [live, dead] = clients.map(|client| cluster.session(at, client).unwrap());
         for _ in 0..4 {
             cluster.run_for(Duration::from_millis(320));
             for client in clients {
-                cluster.request(follower, client, OpCode::Ping, &[]);
+                cluster.request(at, client, OpCode::Ping, &[]);
             }
         }
-        cluster.isolate(follower, true);
-        cluster.run_for(Duration::from_millis(900));
+        assert_eq!(
+            cluster.node(at).peer().master() != Some(cluster.node(leader).peer().id()),
+            is_observer
+        );
+        cluster.isolate(at, true);
+        cluster.run_for(Duration::from_millis(980));
         let client = cluster.resume(leader, live);
         assert_eq!(cluster.session(leader, client), Some(live), "{offset:?}");
-        cluster.run_for(Duration::from_millis(950));
+        cluster.run_for(rest);
         assert!(!cluster.knows_session(leader, dead), "{offset:?}");
     }
 }
