@@ -7,9 +7,10 @@
 use std::time::Duration;
 use tokio::net::TcpStream;
 
-/// Places of `tcpi_snd_mss`, `tcpi_last_data_sent`, `tcpi_last_ack_recv`, `tcpi_min_rtt` and `tcpi_snd_wnd` in `tcp_info`, in numbers of 32 bits.
+/// Places of `tcpi_snd_mss`, `tcpi_last_data_sent`, `tcpi_last_data_recv`, `tcpi_last_ack_recv`, `tcpi_min_rtt` and `tcpi_snd_wnd` in `tcp_info`, in numbers of 32 bits.
 const PACKET: usize = 4;
 const LAST_SENT: usize = 11;
+const LAST_RECEIVED: usize = 13;
 const LAST_ACKNOWLEDGED: usize = 14;
 const ROUND_TRIP: usize = 37;
 const WINDOW: usize = 57;
@@ -51,6 +52,11 @@ pub(super) fn since_delivery(socket: &TcpStream) -> Option<Duration> {
     let info = tcp_info(socket)?;
     let millis = info[LAST_SENT].max(info[LAST_ACKNOWLEDGED]);
     Some(Duration::from_millis(millis.into()))
+}
+
+/// Returns for how long no data has arrived. `None` if the system does not tell.
+pub(super) fn since_arrival(socket: &TcpStream) -> Option<Duration> {
+    tcp_info(socket).map(|info| Duration::from_millis(info[LAST_RECEIVED].into()))
 }
 
 /// Returns the shortest round trip to the other end. `None` if the system does not tell.
