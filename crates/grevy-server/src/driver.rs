@@ -27,15 +27,15 @@ use crate::ensemble::{EnsembleWatch, outlook};
 use crate::load::Load;
 use crate::metrics::ServerMetrics;
 use crate::peers::quorum::{Link, outbox};
+use crate::pulse::Pulse;
 use crate::stats::Stats;
 use crate::storage::log_queue::{LogQueue, Received};
 use crate::tree_lock::TreeLock;
 use crate::watch_lock::WatchLock;
-use alarm::{Alarm, Pulse};
+use alarm::Alarm;
 use call::Call;
-use grevy_node::session_clock::Owner;
-use grevy_node::{ClientId, CloseReason, Node, NodeConfig, Shell, Status};
-use grevy_proto::{SessionId, Zxid};
+use grevy_node::{ClientId, Node, NodeConfig, Shell, Status};
+use grevy_proto::Zxid;
 use grevy_tree::Tree;
 use grevy_tree::watch::WatchTable;
 use last_commit::LastCommit;
@@ -123,6 +123,8 @@ impl Driver {
         if node.peer().is_member() {
             metrics.looking.add(1);
         }
+        let pulse = Pulse::default();
+        let ensemble = EnsembleWatch::new(clock.time()).with_pulse(pulse.clone(), node_config.tick);
         let watches = WatchTable::new(tree.config().hash_seed);
         Self {
             node: Mutex::new(node),
@@ -140,13 +142,13 @@ impl Driver {
             log: Arc::default(),
             peers,
             last_commit: LastCommit::default(),
-            ensemble: EnsembleWatch::new(clock.time()),
+            ensemble,
             audit,
             stats: Arc::default(),
             metrics,
             load,
             alarm: Alarm::default(),
-            pulse: Pulse::default(),
+            pulse,
             stalled_ms: AtomicU64::new(0),
             lacks_room: Mutex::default(),
             restored: watch::Sender::new(Zxid::ZERO),
@@ -199,39 +201,21 @@ impl Driver {
         self.log.wake();
         clients.deliver();
         self.follow_up(after);
+        for expired in clients.take_expired() {
+            self.farewells.tell_expired(&expired);
+        }
         result
-    }
-
-    /// Logs that a session expired, with its timeout and its client's last address.
-    fn tell_expired(&self, node: &Node, clients: &ClientAccess<'_>, session: SessionId) {
-        let timeout = node.clock().timeout_ms(session);
-        let timeout = timeout.map_or("its timeout".to_owned(), |ms| format!("{ms} ms"));
-        let place = match node.clock().owner(session) {
-            Some(Owner::Client(client)) => clients.peer(client).map(|peer| format!(" at {peer}")),
-            Some(Owner::Learner(server)) => Some(format!(" at server {}", server.0)),
-            _ => {
-                let address = self.farewells.take_address(session);
-                address.map(|peer| format!(" at {peer}"))
-            }
-        };
-        let place = place.unwrap_or_default();
-        self.farewells.tell(
-            &CloseReason::SessionExpired(session),
-            format_args!(
-                "session {session} expired: nothing was heard of its client{place} for {timeout}"
-            ),
-        );
     }
 
     /// Does the work that must wait until the node is unlocked.
     fn follow_up(&self, after: Deferred) {
         discard(after.forgotten);
         self.clients.resume(after.need_whole_tree);
-        self.quota_warnings.tell(after.exceeded_quotas, &self.tree);
         if let Some(queued) = after.last_commit {
             self.last_commit.wait(queued);
         }
         outbox::send_soon(after.links);
+        self.quota_warnings.tell(after.exceeded_quotas, &self.tree);
         if after.drops_clients {
             for client in self.clients.all() {
                 client.send_now();

@@ -20,6 +20,7 @@ pub mod neighbours;
 pub mod parts;
 pub mod peers;
 mod printable;
+mod pulse;
 pub mod records;
 pub mod runtime;
 pub mod server;

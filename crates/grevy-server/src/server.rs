@@ -328,6 +328,8 @@ impl Server {
             client.abort();
         }
         self.workers.stop();
+        serving.refusals.sum_up_all();
+        serving.farewells.sum_up_all();
         self.parts.serving.answering.stop();
         if let Some(audit) = &driver.audit {
             audit.stop();

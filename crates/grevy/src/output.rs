@@ -3,9 +3,8 @@
 //! Lines that cannot be written are dropped and counted. When writing works again, a line reports
 //! the number of dropped lines. A pipe buffers about 64 KiB for a slow reader.
 //!
-//! A thread waits a moment for such a reader, without any lock. Other threads leave their lines with
-//! that thread meanwhile. So a flood of lines from the audit log's thread keeps no client waiting.
-//! A file has a [thread of its own](handover).
+//! A server's lines have a [thread of their own](handover). Only that thread, the audit log's and errors wait for a slow
+//! reader, without any lock.
 
 mod handover;
 
@@ -33,9 +32,7 @@ pub const CLOSED_PIPE: u8 = 141;
 const CHUNK: usize = 4096;
 /// Longest wait for a slow reader to take something. There is no wait while lines are being dropped.
 const PATIENCE: Duration = Duration::from_millis(100);
-/// Unwritten bytes beyond which no thread leaves its lines with another one.
-const MOST_LEFT: usize = 64 << 10;
-/// Longest wait for an ordinary line to reach a file. Most lines are thus there before a client sees what they tell.
+/// Longest wait for an ordinary line to be written. Most lines are thus there before a client sees what they tell.
 const MOMENT: Duration = Duration::from_millis(2);
 /// Longest wait for a line that may be the last one before the process ends.
 const LAST_WORDS: Duration = Duration::from_secs(2);
@@ -94,13 +91,8 @@ impl Output {
         }
     }
 
-    /// Leaves writing to a new thread if the stream is a file, unless the system refuses that thread.
-    pub fn write_file_apart(&'static self) {
-        if !fstat(self.stream)
-            .is_ok_and(|it| FileType::from_raw_mode(it.st_mode) == FileType::RegularFile)
-        {
-            return;
-        }
+    /// Leaves writing to a new thread, unless the system refuses that thread.
+    pub fn write_apart(&'static self) {
         let handover = Arc::new(Handover::default());
         let taking = handover.clone();
         let thread = std::thread::Builder::new().name("write-lines".to_owned());
@@ -112,7 +104,7 @@ impl Output {
     fn keep_writing(&self, handover: &Handover) {
         loop {
             handover.take(|lines, lost| {
-                self.put(lines, false);
+                self.put(lines);
                 if lost > 0 {
                     let mut state = self.state();
                     state.lost += lost;
@@ -139,7 +131,7 @@ impl Output {
 
     fn pass(&self, lines: &[u8], kind: Kind) {
         let Some(handover) = self.handover.get().filter(|_| kind != Kind::Audit) else {
-            return self.put(lines, kind == Kind::Ordinary);
+            return self.put(lines);
         };
         // A running server does not wait again for a write that is known to hang.
         let patience = match kind {
@@ -147,23 +139,33 @@ impl Output {
             Kind::Error => LAST_WORDS.saturating_sub(handover.busy_for()),
             Kind::Last | Kind::Audit => LAST_WORDS,
         };
-        handover.give(lines, patience);
+        if kind == Kind::Ordinary || self.is_file() {
+            return handover.give(lines, patience);
+        }
+        // A reader gets the reason for an end as long as it reads at all, if possible behind the earlier lines.
+        handover.give(b"", patience);
+        self.put(lines);
     }
 
-    /// Writes whole lines, or drops them. `may_leave`: whether that can be left to a thread that waits anyway.
-    fn put(&self, lines: &[u8], may_leave: bool) {
+    /// Whether the stream is a file. Nothing tells beforehand whether a write to a file will block.
+    fn is_file(&self) -> bool {
+        fstat(self.stream)
+            .is_ok_and(|it| FileType::from_raw_mode(it.st_mode) == FileType::RegularFile)
+    }
+
+    /// Writes whole lines, or drops them.
+    fn put(&self, lines: &[u8]) {
         let mut state = self.state();
         if state.lost > 0 && !self.report_lost(&mut state) {
             state.lost += count_lines(lines);
             return;
         }
-        let may_leave = may_leave && state.unwritten.len() < MOST_LEFT;
         state.unwritten.extend_from_slice(lines);
         let end = state.done + state.unwritten.len() as u64;
         loop {
             self.write_unwritten(&mut state);
             let done = state.done;
-            if state.unwritten.is_empty() || state.waiting > 0 && (may_leave || done >= end) {
+            if state.unwritten.is_empty() || state.waiting > 0 && done >= end {
                 return;
             }
             state.waiting += 1;
@@ -349,16 +351,13 @@ mod tests {
     }
 
     #[test]
-    fn lines_wait_for_no_slow_reader_while_another_thread_does() {
+    fn a_servers_lines_wait_for_no_slow_reader() {
         let (output, mut reader) = full(Duration::from_secs(600));
-        std::thread::scope(|scope| {
-            scope.spawn(|| output.put(b"audited\n", false));
-            while output.state().waiting == 0 {
-                std::thread::yield_now();
-            }
-            output.put(b"left\n", true);
-            assert_eq!(next_lines(&mut reader, 2), ["audited", "left"]);
-        });
+        let output = &*Box::leak(Box::new(output));
+        output.write_apart();
+        output.pass(b"first\n", Kind::Ordinary);
+        output.pass(b"second\n", Kind::Ordinary);
+        assert_eq!(next_lines(&mut reader, 2), ["first", "second"]);
     }
 
     #[test]

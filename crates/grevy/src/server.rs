@@ -223,7 +223,7 @@ fn greet(server: &Server, data_dir: &Path, start: Instant) {
 }
 
 fn start_logging() {
-    STDERR.write_file_apart();
+    STDERR.write_apart();
     let filter = EnvFilter::try_from_env("GREVY_LOG").unwrap_or_else(|_| EnvFilter::new("info"));
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)

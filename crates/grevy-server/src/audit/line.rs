@@ -1,7 +1,7 @@
 //! Lines of the audit log, with ZooKeeper's fields in ZooKeeper's order. Source: `AuditEvent`,
 //! `AuditHelper`.
 
-use crate::printable::printable;
+use crate::printable::{LONGEST, printable, shortened};
 use grevy_node::audit::{Audited, Outcome};
 use grevy_node::auth::user_name;
 use grevy_proto::request::CreateMode;
@@ -9,11 +9,6 @@ use grevy_proto::{Acl, Id};
 use serde_json::{Map, Value};
 use std::borrow::Cow;
 use std::fmt::Write as _;
-
-/// Longest value, in bytes. A client may send paths and lists of a megabyte.
-const LONGEST: usize = 4096;
-/// The end of a shortened value.
-const SHORTENED: &str = "...(shortened)";
 
 /// Something that gets a line. Small, because the thread that made the change hands it over.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -178,16 +173,6 @@ fn names(ids: &[Id]) -> Cow<'_, str> {
     }
 }
 
-/// Shortens a value if it is too long.
-fn shortened(value: &str) -> Cow<'_, str> {
-    if value.len() <= LONGEST {
-        return value.into();
-    }
-    let end = (0..=LONGEST).rev().find(|end| value.is_char_boundary(*end));
-    let start = end.and_then(|end| value.get(..end)).unwrap_or_default();
-    format!("{start}{SHORTENED}").into()
-}
-
 fn type_name(mode: CreateMode) -> &'static str {
     match mode {
         CreateMode::Persistent => "persistent",
@@ -222,6 +207,7 @@ fn acl_text(acl: &[Acl]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::printable::SHORTENED;
     use grevy_node::audit::Change;
     use grevy_proto::SessionId;
 

@@ -28,6 +28,7 @@ use crate::clients::shared::Shared;
 use crate::clients::socket_memory::{Buffers, Output};
 use crate::clients::uploads::Kind;
 use crate::load::Asker;
+use crate::printable::shortened;
 use grevy_node::connection::CloseReason;
 use grevy_node::{ClientId, Connection, Time};
 use grevy_proto::SessionId;
@@ -553,7 +554,11 @@ impl Client {
     }
 
     fn tell_closing(&self, reason: &CloseReason) {
-        let line = format_args!("closing connection: {reason} peer={}", self.peer);
+        let line = format!(
+            "closing connection: {} peer={}",
+            shortened(&reason.to_string()),
+            self.peer
+        );
         self.shared.farewells.tell(reason, line);
     }
 

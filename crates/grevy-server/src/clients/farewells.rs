@@ -4,7 +4,7 @@
 //! kind are written. The others are counted and summed up once a minute.
 
 use grevy_node::CloseReason;
-use grevy_proto::SessionId;
+use grevy_proto::{ServerId, SessionId};
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 use std::fmt::Display;
@@ -22,23 +22,65 @@ const MAX_ADDRESSES: usize = 10_000;
 /// Writes or counts the lines about clients that go.
 #[derive(Debug, Default)]
 pub struct Farewells {
-    kinds: Mutex<HashMap<Discriminant<CloseReason>, Count>>,
+    kinds: Mutex<HashMap<Kind, Count>>,
     /// Last address of each client whose session has no connection now.
     addresses: Mutex<HashMap<SessionId, SocketAddr>>,
+}
+
+/// A session that has expired.
+#[derive(Debug)]
+pub(crate) struct Expired {
+    pub session: SessionId,
+    pub timeout: Duration,
+    /// The address of its client, if that is still connected here.
+    pub address: Option<SocketAddr>,
+    /// The other server at which its client was last.
+    pub server: Option<ServerId>,
+}
+
+/// Lines that are counted together.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum Kind {
+    Closed(Discriminant<CloseReason>),
+    Expired,
 }
 
 #[derive(Debug)]
 struct Count {
     since: Instant,
     lines: u64,
-    /// The reason of the last client without a line of its own.
-    last: CloseReason,
+    /// The last line that was not written.
+    last: String,
 }
 
 impl Farewells {
     /// Writes the line, unless there were many for such a reason lately.
     pub fn tell(&self, reason: &CloseReason, line: impl Display) {
-        if self.is_news(reason, Instant::now()) {
+        self.write(Kind::Closed(discriminant(reason)), &line.to_string());
+    }
+
+    /// Writes or counts the line for an expired session, with its timeout and its client's last address.
+    pub(crate) fn tell_expired(&self, expired: &Expired) {
+        let (session, ms) = (expired.session, expired.timeout.as_millis());
+        let remembered = self.take_address(session);
+        let place = match (expired.server, expired.address.or(remembered)) {
+            (Some(server), _) => format!(" at server {}", server.0),
+            (None, Some(address)) => format!(" at {address}"),
+            (None, None) => String::new(),
+        };
+        let line = format!(
+            "session {session} expired: nothing was heard of its client{place} for {ms} ms"
+        );
+        self.write(Kind::Expired, &line);
+    }
+
+    /// Logs all counts, because the server stops.
+    pub(crate) fn sum_up_all(&self) {
+        self.sum_up(Instant::now() + PERIOD);
+    }
+
+    fn write(&self, kind: Kind, line: &str) {
+        if self.is_news(kind, line, Instant::now()) {
             info!("{line}");
         }
     }
@@ -65,16 +107,16 @@ impl Farewells {
         self.addresses.lock().remove(&session)
     }
 
-    fn is_news(&self, reason: &CloseReason, now: Instant) -> bool {
+    fn is_news(&self, kind: Kind, line: &str, now: Instant) -> bool {
         let mut kinds = self.kinds.lock();
-        let count = kinds.entry(discriminant(reason)).or_insert_with(|| Count {
+        let count = kinds.entry(kind).or_insert_with(|| Count {
             since: now,
             lines: 0,
-            last: reason.clone(),
+            last: String::new(),
         });
         count.lines += 1;
         if count.lines > LINES {
-            count.last = reason.clone();
+            line.clone_into(&mut count.last);
         }
         count.lines <= LINES
     }
@@ -105,19 +147,16 @@ mod tests {
     fn many_lines_of_a_kind_become_a_few_and_a_count() {
         let farewells = Farewells::default();
         let start = Instant::now();
-        let refused = |number| CloseReason::SessionRefused(SessionId(number));
-        let told = (1..=1700).filter(|number| farewells.is_news(&refused(*number), start));
-        assert_eq!(told.count(), 10);
-        assert!(farewells.is_news(&CloseReason::NotServing, start));
+        let expires = |port, now| farewells.is_news(Kind::Expired, &format!("at port {port}"), now);
+        assert_eq!((1..=1700).filter(|port| expires(*port, start)).count(), 10);
+        let closed = Kind::Closed(discriminant(&CloseReason::NotServing));
+        assert!(farewells.is_news(closed, "closed", start));
         assert_eq!(farewells.sums(start + PERIOD / 2), [""; 0]);
         assert_eq!(
             farewells.sums(start + PERIOD),
-            [
-                "1690 more clients like these in the last 60 s, the last one: \
-              session 0x6a4 has expired, or its password does not match"
-            ]
+            ["1690 more clients like these in the last 60 s, the last one: at port 1700"]
         );
-        assert!(farewells.is_news(&refused(1), start + PERIOD));
+        assert!(expires(1, start + PERIOD));
     }
 
     #[test]

@@ -3,13 +3,15 @@
 use crate::audit::AuditLog;
 use crate::clients::client::Client;
 use crate::clients::dispatch::Dispatch;
+use crate::clients::farewells::Expired;
 use crate::clients::intake::Intake;
 use crate::clients::room::Trip;
 use crate::load::Load;
 use crate::stats::{Batch, Sent, Stats};
 use grevy_node::auth::ip_id;
+use grevy_node::session_clock::Owner;
 use grevy_node::{ClientId, Clients, Connection, Time};
-use grevy_proto::Id;
+use grevy_proto::{Id, SessionId};
 use hashbrown::HashMap;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use rustix::time::{ClockId, clock_gettime};
@@ -227,6 +229,8 @@ pub struct ClientAccess<'a> {
     collecting: Cell<Option<Instant>>,
     /// The last write that was answered.
     last_write: Cell<Option<Trip>>,
+    /// Sessions whose log lines wait until the node is unlocked.
+    expired: RefCell<Vec<Expired>>,
 }
 
 impl<'a> ClientAccess<'a> {
@@ -245,6 +249,7 @@ impl<'a> ClientAccess<'a> {
             load,
             audit,
             replied: RefCell::default(),
+            expired: RefCell::default(),
             notified: RefCell::default(),
             collecting: Cell::new(None),
             last_write: Cell::new(None),
@@ -269,6 +274,11 @@ impl<'a> ClientAccess<'a> {
     /// The client's address, if the connection has not ended.
     pub fn peer(&self, id: ClientId) -> Option<SocketAddr> {
         self.at(id, |client| client.peer())
+    }
+
+    /// Takes the sessions that have expired during this call of the node.
+    pub(crate) fn take_expired(&self) -> Vec<Expired> {
+        self.expired.take()
     }
 
     /// Adds the output so far to the server's counters.
@@ -402,6 +412,22 @@ impl Clients for ClientAccess<'_> {
 
     fn lags(&self, id: ClientId) -> bool {
         self.at(id, |client| client.lags()).unwrap_or(false)
+    }
+
+    fn expired(&self, session: SessionId, timeout: Duration, home: Owner) {
+        let (address, server) = match home {
+            Owner::Client(id) => (self.peer(id), None),
+            Owner::Learner(server) => (None, Some(server)),
+            Owner::Gone => (None, None),
+        };
+        // The end of a session with many ephemeral znodes may be decided next.
+        self.release();
+        self.expired.borrow_mut().push(Expired {
+            session,
+            timeout,
+            address,
+            server,
+        });
     }
 
     fn hurry(&self, id: ClientId) {

@@ -10,7 +10,7 @@ use tracing::warn;
 
 /// Period for which refusals are counted before their number is logged.
 const COUNTED: Duration = Duration::from_secs(60);
-/// Most pairs of address and cause that are counted separately.
+/// Most pairs of address and cause that are counted separately. Further addresses are counted by cause alone.
 const MAX_CAUSES: usize = 64;
 
 /// The refusals of the last minute.
@@ -21,8 +21,6 @@ pub struct Refusals(Mutex<Known>);
 struct Known {
     /// Counts by cause, and by address if the cause has one.
     causes: BTreeMap<(Option<IpAddr>, &'static str), Count>,
-    /// Refusals for which there was no more room.
-    others: u64,
 }
 
 #[derive(Debug)]
@@ -40,6 +38,11 @@ impl Refusals {
         }
     }
 
+    /// Logs all counts, because the server stops.
+    pub(crate) fn sum_up_all(&self) {
+        self.sum_up(Instant::now() + COUNTED);
+    }
+
     /// Logs how many refusals had no line of their own, once their minute is over.
     pub fn sum_up(&self, now: Instant) {
         let lines = self.0.lock().sums(now);
@@ -55,9 +58,8 @@ impl Known {
             count.more += 1;
             return false;
         }
-        if self.causes.len() >= MAX_CAUSES {
-            self.others += 1;
-            return false;
+        if from.is_some() && self.causes.len() >= MAX_CAUSES {
+            return self.is_news(None, cause, now);
         }
         let count = Count {
             since: now,
@@ -84,12 +86,6 @@ impl Known {
             }
             more > 0
         });
-        if !lines.is_empty() || self.causes.is_empty() {
-            let others = std::mem::take(&mut self.others);
-            if others > 0 {
-                lines.push(format!("refused {others} connections from other addresses"));
-            }
-        }
         lines
     }
 }
@@ -125,15 +121,16 @@ mod tests {
     }
 
     #[test]
-    fn refusals_of_countless_addresses_stay_bounded() {
+    fn refusals_of_countless_addresses_stay_bounded_and_hide_no_other_cause() {
         let mut known = Known::default();
         let start = Instant::now();
         let told = (0..=255).filter(|&last| known.is_news(address(last), CAUSE, start));
-        assert_eq!(told.count(), MAX_CAUSES);
-        let others = 256 - MAX_CAUSES;
+        assert_eq!(told.count(), MAX_CAUSES + 1);
+        assert!(known.is_news(None, "maxCnxns", start));
+        assert!(known.is_news(address(1), "HTTP", start));
         assert_eq!(
             known.sums(start + COUNTED),
-            [format!("refused {others} connections from other addresses")]
+            ["refused 191 more connections in the last 60 s: maxClientCnxns"]
         );
     }
 }

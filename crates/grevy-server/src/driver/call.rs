@@ -195,10 +195,7 @@ impl Call<'_> {
             Output::Truncate { to, rebuild } => driver.log.push(LogItem::Truncate { to, rebuild }),
             Output::Roll => driver.log.push(LogItem::Roll),
             Output::Snapshot(info) => driver.log.push(LogItem::Snapshot(info)),
-            Output::Expired(session) => {
-                driver.tell_expired(&self.node, &self.clients, session);
-                driver.metrics.sessions_expired.add(1);
-            }
+            Output::Expired(_) => driver.metrics.sessions_expired.add(1),
             Output::Service(service) => {
                 let open = matches!(service, Service::Open | Service::ReadOnly);
                 driver.serving.store(open, Ordering::SeqCst);

@@ -1,6 +1,7 @@
 //! Warnings about exceeded quotas that are not enforced, in the words of the Java server. Source:
 //! `ZooKeeperServer.checkQuota`.
 
+use crate::printable::shortened;
 use crate::tree_lock::TreeLock;
 use grevy_tree::quota::Quota;
 use parking_lot::Mutex;
@@ -54,6 +55,7 @@ fn lines(quota: &Quota<'_>) -> Vec<(&'static str, String)> {
     let Some(usage) = usage else {
         return Vec::new();
     };
+    let path = shortened(path);
     let line = |what: &'static str, name: &str, used: i64, hard: Option<i64>, soft: Option<i64>| {
         let kind = if hard.is_some() { "hard" } else { "soft" };
         let limit = hard.or(soft).filter(|limit| used > *limit)?;

@@ -15,13 +15,14 @@ pub use flow::ProposalSizes;
 pub use outlook::{names, outlook};
 
 use crate::metrics::ServerMetrics;
+use crate::pulse::Pulse;
 use flow::Flow;
 use grevy_node::{Node, Now, PeerOutput as Output, Time};
 use grevy_proto::quorum::Packet;
 use grevy_proto::txn::TxnHeader;
 use grevy_proto::{Decode, Reader, Zxid};
 use parking_lot::Mutex;
-use roles::{Line, Roles};
+use roles::{Line, OwnPauses, Roles};
 use std::time::Duration;
 use tracing::{info, warn};
 
@@ -55,6 +56,12 @@ impl EnsembleWatch {
             roles: Roles::new(now),
             flow: Flow::default(),
         }))
+    }
+
+    /// Lets the lines about lost servers name pauses of this one.
+    pub(crate) fn with_pulse(mut self, pulse: Pulse, tick: Duration) -> Self {
+        self.0.get_mut().roles.pauses = OwnPauses { pulse, tick };
+        self
     }
 
     /// Notes an output of the node before it is carried out. Returns whether the log has a line
@@ -126,8 +133,11 @@ impl EnsembleWatch {
         }
         let mut inner = self.0.lock();
         let Inner { roles, flow } = &mut *inner;
-        if peer.serves_observers() {
-            roles.learners.gone(peer).into_iter().for_each(tell);
+        if peer.serves_observers()
+            && let Some(mut line) = roles.learners.gone(peer)
+        {
+            roles.pauses.admit(&mut line.text, now);
+            tell(line);
         }
         if !peer.leads() {
             if roles.unavailable_since.is_some() {

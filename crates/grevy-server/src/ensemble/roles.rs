@@ -5,6 +5,7 @@
 use super::learners::Learners;
 use super::outlook::{members, names, without_leader};
 use crate::metrics::{ServerMetrics, Times};
+use crate::pulse::Pulse;
 use grevy_node::{Node, Part, Peer, PeerOutput as Output, Status, Time};
 use grevy_proto::ServerId;
 use grevy_proto::quorum::Packet;
@@ -34,6 +35,24 @@ pub(super) struct Roles {
     /// Time of the next reminder that there is no leader.
     reminder: Time,
     pub learners: Learners,
+    pub pauses: OwnPauses,
+}
+
+/// Pauses of this process, which make other servers seem silent.
+#[derive(Debug, Default)]
+pub(super) struct OwnPauses {
+    pub pulse: Pulse,
+    /// The time until a leader has checked its quorum.
+    pub tick: Duration,
+}
+
+impl OwnPauses {
+    /// Adds a recent pause to the text about a lost server.
+    pub fn admit(&self, text: &mut String, now: Time) {
+        if self.pulse.has_stood_still(now, self.tick) {
+            text.push_str("; this server stood still just before");
+        }
+    }
 }
 
 /// A line for the log.
@@ -68,6 +87,7 @@ impl Roles {
             syncing_since: None,
             reminder: now + FIRST_REMINDER,
             learners: Learners::default(),
+            pauses: OwnPauses::default(),
         }
     }
 
@@ -89,7 +109,11 @@ impl Roles {
                 None
             }
             Output::Send { link, packet } => self.learners.sent(peer, *link, packet, metrics),
-            Output::Hangup { link, why } => self.learners.hung_up(peer, *link, why),
+            Output::Hangup { link, why } => {
+                let mut line = self.learners.hung_up(peer, *link, why)?;
+                self.pauses.admit(&mut line.text, now);
+                Some(line)
+            }
             Output::Configured {
                 committed,
                 proposed,
@@ -117,8 +141,9 @@ impl Roles {
                 self.looking_since = Some(now);
                 self.unavailable_since.get_or_insert(now);
                 self.why.clone_from(why);
+                self.pauses.admit(&mut self.why, now);
                 self.reminder = now + FIRST_REMINDER;
-                Line::warn(format!("looking for a leader: {why}"))
+                Line::warn(format!("looking for a leader: {}", self.why))
             }
             Part::PreparingToLead => {
                 let took = self.elected(now, metrics);

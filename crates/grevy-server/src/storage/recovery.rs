@@ -7,6 +7,7 @@ pub use look::look;
 
 use crate::config::Config;
 use crate::metrics::ServerMetrics;
+use crate::printable::first_of;
 use crate::storage::options;
 use crate::storage::snapshot_board::{SnapshotBoard, Written};
 use build::{Plan, build};
@@ -398,13 +399,14 @@ fn finish_with_warnings(tree: &mut Tree) {
              set it on every server"
         );
     }
-    for path in tree.finish_recovery() {
-        warn!("no file has the access control list of {path}; nobody may access this znode");
+    if let Some(paths) = first_of(tree.finish_recovery().iter()) {
+        warn!("no file has the access control list of {paths}; nobody may access such a znode");
     }
-    for orphan in tree.drop_orphan_ephemerals() {
-        warn!(
-            "deleted {}: its session {} does not exist",
-            orphan.path, orphan.session
-        );
+    let orphans = tree.drop_orphan_ephemerals();
+    let orphans = orphans
+        .iter()
+        .map(|it| format!("{}: its session {} does not exist", it.path, it.session));
+    if let Some(orphans) = first_of(orphans) {
+        warn!("deleted {orphans}");
     }
 }

@@ -1,7 +1,6 @@
-//! Log lines on their way to the thread that writes them to a file.
+//! Log lines on their way to the thread that writes them.
 //!
-//! Nothing tells beforehand whether a write to a file will block. A thread that logs may hold the server's locks, and a disk
-//! that hangs would then stop all clients.
+//! A thread that logs may hold the server's locks. A disk that hangs or a slow reader would then stop all clients.
 
 use super::count_lines;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};

@@ -2,6 +2,7 @@
 //! `Learner.syncWithLeader`, case SNAP.
 
 use crate::config::Storage;
+use crate::printable::first_of;
 use crate::storage::log_queue::Received;
 use crate::storage::options;
 use crate::storage::{copies, replaced};
@@ -186,10 +187,9 @@ impl SnapshotSettings {
             rest.extend(chunk);
         }
         let mut tree = loader.finish().map_err(ReceiveError::Load)?;
-        for path in tree.finish_recovery() {
+        if let Some(paths) = first_of(tree.finish_recovery().iter()) {
             warn!(
-                "the leader's snapshot lacks the access control list of {path}; nobody may \
-                   access this znode"
+                "the leader's snapshot lacks the access control list of {paths}; nobody may access such a znode"
             );
         }
         Ok((tree, rest))

@@ -1,0 +1,92 @@
+//! Notices pauses of the whole process.
+
+use grevy_node::Time;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Time without a beat after which the process counts as paused.
+const STILL: Duration = Duration::from_secs(1);
+
+/// Records when the process last ran. Clones share the record.
+#[derive(Debug, Default, Clone)]
+pub struct Pulse(Arc<Mutex<Beats>>);
+
+#[derive(Debug, Default)]
+struct Beats {
+    last: Option<Time>,
+    /// The first beat after the latest pause.
+    after_pause: Option<Time>,
+}
+
+impl Beats {
+    /// Returns the time since the last beat, if that is remarkably long.
+    fn pause(&self, now: Time) -> Option<Duration> {
+        Some(now - self.last?).filter(|pause| *pause > STILL)
+    }
+}
+
+impl Pulse {
+    /// Notes that the process runs. Returns how long it was paused, if that was remarkably long.
+    pub fn beat(&self, now: Time) -> Option<Duration> {
+        let mut beats = self.0.lock();
+        let pause = beats.pause(now);
+        beats.last = Some(now);
+        if pause.is_some() {
+            beats.after_pause = Some(now);
+        }
+        pause
+    }
+
+    /// Notes that no more beats come, because the server stops.
+    pub fn stop(&self) {
+        self.0.lock().last = None;
+    }
+
+    /// Whether a pause has ended a moment ago. Other threads may ask before the next beat.
+    pub fn has_just_stood_still(&self, now: Time) -> bool {
+        self.has_stood_still(now, Duration::ZERO)
+    }
+
+    /// Whether a pause has ended a moment ago, or up to `earlier` before that.
+    pub(crate) fn has_stood_still(&self, now: Time, earlier: Duration) -> bool {
+        let beats = self.0.lock();
+        beats.pause(now).is_some()
+            || beats
+                .after_pause
+                .is_some_and(|at| now - at <= STILL + earlier)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(millis: u64) -> Time {
+        Time(millis * 1000)
+    }
+
+    #[test]
+    fn long_pauses_are_noticed_once() {
+        let pulse = Pulse::default();
+        assert_eq!(pulse.beat(at(5000)), None, "it has just begun");
+        assert_eq!(pulse.beat(at(5900)), None);
+        assert_eq!(pulse.beat(at(9000)), Some(Duration::from_millis(3100)));
+        assert_eq!(pulse.beat(at(9000)), None);
+    }
+
+    #[test]
+    fn a_pause_is_known_before_the_next_beat_and_for_a_moment_after_it() {
+        let pulse = Pulse::default();
+        assert!(!pulse.has_just_stood_still(at(5000)), "it has just begun");
+        pulse.beat(at(5000));
+        assert!(!pulse.has_just_stood_still(at(5900)));
+        assert!(pulse.has_just_stood_still(at(9000)));
+        for (millis, expected) in [(9000, true), (9900, true), (10_100, false)] {
+            pulse.beat(at(millis));
+            assert_eq!(pulse.has_just_stood_still(at(millis)), expected, "{millis}");
+        }
+        pulse.stop();
+        assert!(!pulse.has_just_stood_still(at(20_000)));
+    }
+}

@@ -1,0 +1,136 @@
+"""Sessions, elections and log lines when a server or a client stands still."""
+
+import contextlib
+import re
+import time
+
+import pytest
+
+from harness import records
+from harness.contents import open_session
+from harness.disks import Shim
+from harness.waiting import wait_until
+from harness.wire import Op, Wire
+from test_ensemble_scenes import log_from_now
+
+QUICK = {"tickTime": "400", "syncLimit": "5"}
+THREE = ["grevy"] * 3
+EXPIRED = "expired: nothing was heard of its client"
+
+
+@contextlib.contextmanager
+def frozen(server):
+    server.pause()
+    try:
+        yield
+    finally:
+        server.resume()
+
+
+def address_of(wire):
+    return "{}:{}".format(*wire.sock.getsockname())
+
+
+def test_a_server_that_keeps_pausing_ends_only_the_dead_session(new_server):
+    server = new_server(kind="grevy", config={"tickTime": "1000"}).start()
+    with Wire(server.port) as live, Wire(server.port) as dead:
+        live.connect(timeout=4000)
+        dead.connect(timeout=2000)
+        for _ in range(12):
+            with frozen(server):
+                time.sleep(1.1)
+            live.ok(Op.EXISTS, records.path_and_watch("/"))
+            time.sleep(0.6)
+            if EXPIRED in server.log_tail():
+                break
+        assert re.findall(f"{EXPIRED} at (\\S+)", server.log_tail()) == [address_of(dead)]
+
+
+def test_an_unread_ping_does_not_double_the_timeout_of_a_frozen_client(new_server):
+    server = new_server(kind="grevy", config={"tickTime": "500"}).start()
+    with Wire(server.port) as hung, Wire(server.port) as yardstick:
+        hung.connect(timeout=6000)
+        hung.ok(Op.CREATE, records.create("/value", bytes(1_000_000)))
+        for _ in range(40):
+            hung.send(Op.GET_DATA, records.path_and_watch("/value"))
+        # Nothing tells when the server has stopped reading.
+        time.sleep(0.5)
+        hung.send(Op.PING, xid=records.Xid.PING)
+        yardstick.connect(timeout=10_000)
+        first = wait_until(lambda: re.search(f"{EXPIRED} at (\\S+) for", server.log_tail()), "a session ends")
+        assert first[1] == address_of(hung)
+
+
+@pytest.mark.parametrize("is_local", [False, True])
+def test_a_follower_names_the_address_of_its_expired_session(new_ensemble, is_local):
+    ensemble = new_ensemble(*THREE, config=QUICK | {"localSessionsEnabled": str(is_local).lower()}).start()
+    leader = ensemble.await_leader()
+    ensemble.await_serving()
+    follower = leader % 3 + 1
+    with Wire(ensemble.port(follower)) as wire:
+        wire.connect(timeout=2000)
+        address = address_of(wire)
+    ensemble.await_log(follower, f"{EXPIRED} at {address} for 2000 ms")
+    if not is_local:
+        ensemble.await_log(leader, f"{EXPIRED} at server {follower} for 2000 ms")
+
+
+def test_a_stopping_server_logs_the_count_of_further_expired_sessions(new_server):
+    server = new_server(kind="grevy", config={"tickTime": "500"}).start()
+    for _ in range(15):
+        with Wire(server.port) as wire:
+            wire.connect(timeout=2000)
+    wait_until(lambda: "zk_global_sessions\t0\n" in server.ask("mntr"), "all sessions end")
+    server.stop()
+    assert re.search(f" 5 more clients like these .* {EXPIRED} at 127.* for 2000 ms", server.log_tail())
+
+
+def test_a_leader_that_stood_still_says_so_when_it_loses_its_followers(new_ensemble):
+    ensemble = new_ensemble(*THREE, config=QUICK).start()
+    leader = ensemble.await_leader()
+    ensemble.await_serving()
+    said = log_from_now(ensemble[leader])
+    other = log_from_now(ensemble[leader % 3 + 1])
+    with frozen(ensemble[leader]):
+        wait_until(lambda: "without a leader" in other(), "the others go on")
+    looks = wait_until(lambda: re.search("looking for a leader: .*\n", said()), "the leader gives up")
+    assert looks[0].endswith("; this server stood still just before\n")
+
+
+def test_a_voter_that_has_promised_a_later_epoch_is_let_in(new_ensemble):
+    ensemble = new_ensemble(*THREE, config={"tickTime": "2000"}).start()
+    first = ensemble.await_leader()
+    ensemble.await_serving()
+    client = open_session(ensemble.port(first % 3 + 1))
+    client.ok(Op.CREATE, records.create("/kept"))
+    ensemble.await_same()
+    ensemble.kill(first)
+    ensemble.await_leader()
+    # Two elections that fail in a row can leave such a promise.
+    (ensemble[first].data / "version-2" / "acceptedEpoch").write_text("9")
+    ensemble.spawn(first)
+    ensemble.await_serving(*ensemble.ids)
+    client.ok(Op.SET_DATA, records.set_data("/kept"))
+    assert client.close_session().zxid >> 32 >= 10
+
+
+def test_a_late_voter_takes_the_place_of_one_that_froze_while_it_got_the_data(new_ensemble, tmp_path):
+    ensemble = new_ensemble(*THREE, config=QUICK | {"initLimit": "30000"}).start()
+    late = ensemble.await_leader()
+    ensemble.await_serving()
+    ensemble.kill(late)
+    # With equal histories the greater id leads.
+    joiner, leader = sorted(set(ensemble.ids) - {late})
+    open_session(ensemble.port(ensemble.await_leader())).close_session()
+    ensemble.kill(joiner)
+    ensemble.await_no_mode(leader)
+    shim = Shim(tmp_path)
+    ensemble[joiner].environment = shim.environment
+    shim.delay(300)
+    entered = ensemble[leader].data / "version-2" / "currentEpoch"
+    before = entered.read_text()
+    ensemble.spawn(joiner)
+    wait_until(lambda: entered.read_text() != before, "the leader enters its epoch")
+    with frozen(ensemble[joiner]):
+        ensemble.spawn(late)
+        ensemble.await_serving(late, leader)
