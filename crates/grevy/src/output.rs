@@ -91,8 +91,11 @@ impl Output {
         }
     }
 
-    /// Leaves writing to a new thread, unless the system refuses that thread.
+    /// Leaves writing to another thread, unless the system refuses that thread.
     pub fn write_apart(&'static self) {
+        if self.handover.get().is_some() {
+            return;
+        }
         let handover = Arc::new(Handover::default());
         let taking = handover.clone();
         let thread = std::thread::Builder::new().name("write-lines".to_owned());
@@ -148,7 +151,7 @@ impl Output {
     }
 
     /// Whether the stream is a file. Nothing tells beforehand whether a write to a file will block.
-    fn is_file(&self) -> bool {
+    pub fn is_file(&self) -> bool {
         fstat(self.stream)
             .is_ok_and(|it| FileType::from_raw_mode(it.st_mode) == FileType::RegularFile)
     }

@@ -107,6 +107,8 @@ pub fn run(arguments: &Arguments) -> ExitCode {
     let data_dir = loaded.config.storage.data_dir.clone();
     let config = loaded.config.clone();
     let started = Server::start(loaded);
+    // A pipe or terminal has got the lines of the start directly, so these come before the greeting.
+    STDERR.write_apart();
     let runtime = match runtime::with_helpers() {
         Ok(runtime) => runtime,
         Err(error) => return fail(UNEXPECTED, &error),
@@ -223,7 +225,9 @@ fn greet(server: &Server, data_dir: &Path, start: Instant) {
 }
 
 fn start_logging() {
-    STDERR.write_apart();
+    if STDERR.is_file() {
+        STDERR.write_apart();
+    }
     let filter = EnvFilter::try_from_env("GREVY_LOG").unwrap_or_else(|_| EnvFilter::new("info"));
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
