@@ -19,6 +19,8 @@ from test_memory import GET_VALUE, MIB, memory
 from test_robustness import Crowd, raise_file_limit
 
 CLIENTS = 500
+# Number of values that fill the room for answers. Equal answers are stored once, and would not.
+DIFFERENT = 250
 LINK = ["dev", "lo", "root", "tbf", "rate", "1gbit", "burst", "64k"]
 VALUE = bytes(1_000_000)
 SET_VALUE = frame(int32(1) + int32(Op.SET_DATA) + records.set_data("/value", VALUE))
@@ -86,9 +88,11 @@ def test_all_writers_store_large_values(server, crowd):
 
 @pytest.fixture
 def quick(server):
-    """A client that has read the value while the link was free."""
+    """A client that has read the value while the link was free. It has also stored the values for the crowd."""
     with Wire(server.port, timeout=100) as wire:
         wire.connect(timeout=200_000)
+        for number in range(DIFFERENT):
+            wire.ok(Op.CREATE, records.create(f"/{number}", os.urandom(len(VALUE))))
         for _ in range(5):
             wire.ok(Op.GET_DATA, records.path_and_watch("/value"))
         yield wire
@@ -105,7 +109,8 @@ def test_a_quick_reader_passes_those_who_wait_for_room(server, quick, crowd):
     # The sockets of this network must not take whole answers.
     Path("/proc/sys/net/ipv4/tcp_wmem").write_text("4096 16384 32768")
     before = answers()
-    crowd.send_all(lambda number: GET_VALUE)
+    get = int32(1) + int32(Op.GET_DATA)
+    crowd.send_all(lambda number: frame(get + records.path_and_watch(f"/{number % DIFFERENT}")))
     with ThreadPoolExecutor() as pool:
         reading = pool.submit(crowd.receive_all)
         wait_until(lambda: answers() - before > 110, "answers have filled the room")
