@@ -98,15 +98,21 @@ def quick(server):
         yield wire
 
 
+@pytest.fixture
+def wide_windows(own_network):
+    """Lets later sockets receive whole answers. The crowd would count as not reading if its one thread stood still."""
+    Path("/proc/sys/net/ipv4/tcp_rmem").write_text("4096 4194304 6291456")
+
+
 @pytest.mark.alone
 @pytest.mark.timeout(300)
-def test_a_quick_reader_passes_those_who_wait_for_room(server, quick, crowd):
+def test_a_quick_reader_passes_those_who_wait_for_room(server, quick, wide_windows, crowd):
     def answers():
         return int(server.ask("srvr").split("Sent:")[1].split()[0])
 
     # A long queue loses no packets, which would delay single requests by seconds.
     subprocess.run(["tc", "qdisc", "change", *LINK, "limit", "500m"], check=True)
-    # The sockets of this network must not take whole answers.
+    # The server's sockets must not take whole answers.
     Path("/proc/sys/net/ipv4/tcp_wmem").write_text("4096 16384 32768")
     before = answers()
     get = int32(1) + int32(Op.GET_DATA)
