@@ -152,6 +152,20 @@ fn stop(world: &mut World, server: usize) {
     world.servers[server].cut_power(&mut world.ctx);
 }
 
+fn kill(world: &mut World, at: usize) {
+    world.servers[at].stays_down = true;
+    world.servers[at].kill(&mut world.ctx);
+}
+
+/// Handles events until the condition holds; `None` if that takes too long.
+fn step_until(world: &mut World, limit: Duration, holds: impl Fn(&World) -> bool) -> Option<()> {
+    let end = world.ctx.schedule.now() + limit;
+    while !holds(world) && world.ctx.schedule.now() < end {
+        world.step();
+    }
+    holds(world).then_some(())
+}
+
 fn restart(world: &mut World, server: usize) {
     world.servers[server].stays_down = false;
     world.servers[server].start(&mut world.ctx);

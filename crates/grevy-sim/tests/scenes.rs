@@ -54,7 +54,12 @@ fn interrupted_elections_end_long_before_the_init_limit() {
             let outcome = interrupted_elections(seed, outage);
             let failure = outcome.failure();
             assert!(outcome.violations.is_empty(), "{outage:?} {failure}");
-            assert!(outcome.counts.of("leaders") > 0, "{outage:?} {failure}");
+            // Servers served both without the absent ones and with them.
+            assert_eq!(
+                outcome.counts.checked.get("L1"),
+                Some(&2),
+                "{outage:?} {failure}"
+            );
         }
     }
 }

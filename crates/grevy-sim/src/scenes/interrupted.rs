@@ -2,7 +2,7 @@
 //! wait for that limit shows.
 
 use super::bare::{await_service, with_init_limit};
-use super::restart;
+use super::{kill, restart, step_until};
 use crate::election;
 use crate::partition::{self, Block};
 use crate::run::{Outcome, play};
@@ -99,10 +99,7 @@ fn strike(world: &mut World, spared: &[usize], outage: Outage, time: Duration) -
     let micros = time.as_micros() as u64;
     crate::trace!(ctx.trace, ctx.schedule.now(), "s{at} fails: {outage:?}");
     match outage {
-        Outage::Killed => {
-            server.stays_down = true;
-            server.kill(ctx);
-        }
+        Outage::Killed => kill(world, at),
         Outage::Frozen => server.pause(ctx, micros),
         Outage::DiskHangs => server.starved = Some((Threads::Storage, ctx.schedule.now() + time)),
         Outage::CutOff => partition::begin(ctx, Block::around(at, count), micros),
@@ -128,13 +125,10 @@ fn await_changes(world: &mut World) {
 
 /// Runs until a server sends or receives the history, and a few events further.
 fn await_transfer(world: &mut World) {
-    let end = world.ctx.schedule.now() + STEPS;
     let transfers = |server: &Server| {
         server.node().map(|node| node.peer().phase()) == Some(Phase::Synchronisation)
     };
-    while world.ctx.schedule.now() < end && !world.servers.iter().any(transfers) {
-        world.step();
-    }
+    step_until(world, STEPS, |it| it.servers.iter().any(transfers));
     for _ in 0..world.random.below(10) {
         world.step();
     }

@@ -3,7 +3,7 @@
 
 use super::bare::{await_service, with_init_limit};
 use super::removal::leader;
-use super::restart;
+use super::{kill, restart, step_until};
 use crate::partition::{self, Block};
 use crate::run::{Outcome, play};
 use crate::world::World;
@@ -22,7 +22,9 @@ pub fn unknown_epoch(seed: u64) -> Outcome {
             partition::mend_all(&mut world.ctx);
             if world.random.one_in(3) {
                 let before = peer(world, proposer).map(Peer::last);
-                step_until(world, |it| peer(it, proposer).map(Peer::last) != before);
+                step_until(world, BOUND, |it| {
+                    peer(it, proposer).map(Peer::last) != before
+                });
                 (0..world.random.below(10)).for_each(|_| _ = world.step());
                 world.servers[proposer].cut_power(&mut world.ctx);
             } else {
@@ -37,11 +39,11 @@ pub fn unknown_epoch(seed: u64) -> Outcome {
 fn fail_three_times(world: &mut World) -> Option<(usize, usize)> {
     let has_unapplied =
         |world: &World, at| peer(world, at).is_some_and(|it| it.last() > it.committed());
-    step_until(world, |it| (0..3).all(|at| has_unapplied(it, at)))?;
+    step_until(world, BOUND, |it| (0..3).all(|at| has_unapplied(it, at)))?;
     let first = leader(world)?;
     kill(world, first);
 
-    step_until(world, |it| leader(it).is_some())?;
+    step_until(world, BOUND, |it| leader(it).is_some())?;
     let second = leader(world)?;
     let third = 3 - first - second;
     let epoch = peer(world, second)?.epoch();
@@ -55,7 +57,7 @@ fn fail_three_times(world: &mut World) -> Option<(usize, usize)> {
     let has_proposed = peer(world, second)?.last().epoch() == epoch;
 
     restart(world, first);
-    step_until(world, |it| {
+    step_until(world, BOUND, |it| {
         peer(it, third).is_some_and(|it| it.epochs().current > epoch)
     })?;
     kill(world, first);
@@ -64,18 +66,4 @@ fn fail_three_times(world: &mut World) -> Option<(usize, usize)> {
 
 fn peer(world: &World, at: usize) -> Option<&Peer> {
     world.servers[at].node().map(Node::peer)
-}
-
-fn kill(world: &mut World, at: usize) {
-    world.servers[at].stays_down = true;
-    world.servers[at].kill(&mut world.ctx);
-}
-
-/// Handles events until the condition holds; `None` if that takes too long.
-fn step_until(world: &mut World, holds: impl Fn(&World) -> bool) -> Option<()> {
-    let end = world.ctx.schedule.now() + BOUND;
-    while !holds(world) && world.ctx.schedule.now() < end {
-        world.step();
-    }
-    holds(world).then_some(())
 }
