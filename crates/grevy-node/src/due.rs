@@ -95,7 +95,7 @@ impl Node {
             Some((_, SyncOf::Resuming(session, client))) => {
                 self.caught_up(now, clients, session, client);
             }
-            Some((_, SyncOf::Observer(_))) | None => {}
+            Some((_, SyncOf::Observer(_) | SyncOf::Announcement)) | None => {}
         }
     }
 }

@@ -120,9 +120,14 @@ impl Waiting {
 
 /// Creates a request that the leader answers when everything before it is committed.
 pub(crate) fn sync_request(session: SessionId, path: &str) -> Packet {
+    numbered_sync(session, Xid(0), path)
+}
+
+/// Like [`sync_request`], with a request number.
+pub(crate) fn numbered_sync(session: SessionId, cxid: Xid, path: &str) -> Packet {
     Packet::Request(Box::new(Forwarded {
         session,
-        cxid: Xid(0),
+        cxid,
         op: OpCode::Sync.wire(),
         record: path.to_bytes().into(),
         ids: Arc::from([]),
@@ -138,6 +143,8 @@ pub(crate) enum SyncOf {
     Resuming(SessionId, ClientId),
     /// An observer that this follower serves.
     Observer(LinkId),
+    /// This server, which announces its [route](crate::routes).
+    Announcement,
 }
 
 /// All requests that are not over.
@@ -280,6 +287,11 @@ impl Forwarding {
     /// Notes a sync that was sent for a client that resumes the session.
     pub fn push_resuming(&mut self, session: SessionId, client: ClientId) {
         self.syncs.push_back(SyncOf::Resuming(session, client));
+    }
+
+    /// Notes a sync that announces this server's route.
+    pub fn push_announcement(&mut self) {
+        self.syncs.push_back(SyncOf::Announcement);
     }
 
     /// Notes a sync that was passed on for an observer.

@@ -46,6 +46,7 @@ mod reports;
 mod request;
 mod resending;
 mod restoring;
+mod routes;
 mod service;
 mod sessions;
 mod shell;

@@ -260,10 +260,16 @@ impl Node {
         request: Forwarded,
     ) {
         let request = Request::from(request);
+        let learner = self.learner(link);
         if request.op == OpCode::Sync {
+            self.routes.note_sync(&request, learner);
             return self.peer.sync(Some(link));
         }
-        let owner = Owner::Learner(self.learner(link));
+        // Its connection is closed, so nobody waits for an answer.
+        if self.is_on_old_route(&request, learner) {
+            return;
+        }
+        let owner = Owner::Learner(learner);
         let is_new = request.op == OpCode::CreateSession;
         let has_session = is_new || self.clock.admit(request.session, owner);
         self.decide(now, tree, Asker::Learner { has_session }, &request);

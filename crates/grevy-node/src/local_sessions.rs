@@ -34,6 +34,13 @@ const COUNTER_BITS: u32 = 30;
 const RUN_BITS: u32 = 25;
 /// Bit that the id of every local session has.
 const LOCAL: i64 = 1 << (COUNTER_BITS + RUN_BITS);
+/// The highest count, which no session gets.
+const LAST_COUNT: u32 = (1 << COUNTER_BITS) - 1;
+
+/// Returns the id that stands for all local sessions of the same server and run.
+pub(crate) fn run_of(session: SessionId) -> SessionId {
+    SessionId(session.0 | i64::from(LAST_COUNT))
+}
 
 /// Sessions that the ensemble does not know.
 #[derive(Debug)]
@@ -98,7 +105,7 @@ impl Node {
 
     /// Whether an unknown session may be a local one of another server, whose requests a learner
     /// may forward. Source: `LeaderSessionTracker.checkSession`.
-    fn is_foreign(&self, session: SessionId) -> bool {
+    pub(crate) fn is_foreign(&self, session: SessionId) -> bool {
         self.has_local_sessions()
             && session.0 >> 56 != self.config.server_id.0 << 56 >> 56
             && !self.clock.knows(session)
@@ -158,13 +165,17 @@ impl Node {
     /// Returns an id that no session of this server has had, in this run or another, and that no
     /// global session has. `None` if this run has used up its ids.
     pub(crate) fn new_local_id(&mut self) -> Option<SessionId> {
-        if self.local.opened >> COUNTER_BITS > 0 {
+        if self.local.opened == LAST_COUNT {
             return None;
         }
-        let run = i64::from(self.config.run) & ((1 << RUN_BITS) - 1);
-        let low = LOCAL | run << COUNTER_BITS | i64::from(self.local.opened);
+        let session = SessionId(self.first_local_id().0 | i64::from(self.local.opened));
         self.local.opened += 1;
-        Some(SessionId(self.config.server_id.0 << 56 | low))
+        Some(session)
+    }
+
+    pub(crate) fn first_local_id(&self) -> SessionId {
+        let run = i64::from(self.config.run) & ((1 << RUN_BITS) - 1);
+        SessionId(self.config.server_id.0 << 56 | LOCAL | run << COUNTER_BITS)
     }
 
     pub(crate) fn resume_local(&mut self, now: Now, clients: &impl Clients, ask: Connect) {
@@ -174,7 +185,8 @@ impl Node {
         if !self.peer.leads() {
             // The wait for the leader must not use up the rest of the timeout.
             self.local.clock.heard(ask.session, now.time);
-            return self.resume_later(ask, true);
+            // A master must learn where the session is, and so must a leader that got its upgrade on another route.
+            return self.resume_later(ask, !self.peer.has_observer_masters());
         }
         let attached = self
             .local
@@ -208,6 +220,16 @@ impl Node {
             if let Some(client) = client {
                 let reason = CloseReason::SessionExpired(session);
                 clients.with(client, |c| c.close(reason));
+            }
+        }
+    }
+
+    /// Ends all local sessions that no open connection serves.
+    pub(crate) fn end_unconnected_local(&mut self, clients: &impl Clients) {
+        let is_open = |client| clients.with(client, |c| c.closing().is_none()) == Some(true);
+        for (session, _) in self.local.clock.timeouts().collect::<Vec<_>>() {
+            if !self.local.clock.client(session).is_some_and(is_open) {
+                self.end_local(session);
             }
         }
     }

@@ -36,6 +36,7 @@ use crate::read_only::ReadOnly;
 use crate::reaper::Reaper;
 use crate::relaying::Revalidations;
 use crate::reports::PlainLeader;
+use crate::routes::Routes;
 use crate::session_clock::SessionClock;
 use crate::sessions::Resuming;
 use crate::slow_watchers::SlowWatchers;
@@ -145,6 +146,7 @@ pub struct Node {
     pub(crate) room_for_long_writes: usize,
     pub(crate) java_requests: JavaRequests,
     pub(crate) room_for_java_requests: usize,
+    pub(crate) routes: Routes,
     pub(crate) pace: Pace,
     pub(crate) link_delay: LinkDelay,
     pub(crate) slow_watchers: SlowWatchers,
@@ -294,6 +296,7 @@ impl Node {
             room_for_long_writes: effort::VERY_LONG,
             java_requests: JavaRequests::default(),
             room_for_java_requests: java_requests::ROOM,
+            routes: Routes::default(),
             pace: Pace::default(),
             link_delay: LinkDelay::default(),
             slow_watchers: SlowWatchers::default(),

@@ -132,6 +132,7 @@ impl Node {
             self.forwarding.push_relayed_sync(link);
             return self.peer.send(leader, Packet::Request(request));
         }
+        self.assume_home(link, request.session);
         // The session has moved back here, or to another observer. This request was sent before,
         // and the leader cannot tell these servers apart (P20).
         let home = self.revalidations.homes.get(&request.session);
@@ -146,6 +147,16 @@ impl Node {
                 .expect_reports(now.time, link, request.session, timeout);
         }
         self.peer.send(leader, Packet::Request(request));
+    }
+
+    /// Gives a home to a global session that has none, as under a new leader. A connection of this server comes first,
+    /// because it may have written already. Otherwise the observer behind `link` gets the session.
+    fn assume_home(&mut self, link: LinkId, session: SessionId) {
+        if !self.revalidations.homes.contains_key(&session) && self.clock.knows(session) {
+            let observer = self.peer.observer(link);
+            let home = observer.filter(|_| self.clock.owner(session).is_none());
+            self.revalidations.homes.insert(session, home);
+        }
     }
 
     /// Tells an observer to close the session's connection. That would wait for ever for its dropped request, and might

@@ -18,7 +18,9 @@ impl Node {
     /// Submits the requests again that have waited for this leader, as far as their connections go on.
     pub(crate) fn submit_all_again(&mut self, now: Now, tree: &Tree, clients: &impl Clients) {
         let proposed = Proposed::of(&self.queue);
-        for mut waiting in self.forwarding.take_all() {
+        let all = self.forwarding.take_all();
+        self.announce_route();
+        for mut waiting in all {
             if clients.with(waiting.client, |c| c.closing().is_some()) != Some(false) {
                 continue;
             }

@@ -54,6 +54,7 @@ impl Node {
     fn lose_leader(&mut self) {
         self.answered_syncs.clear();
         self.revalidations.forget_links();
+        self.routes.forget_announced();
         self.turns = Turns::default();
         self.java_requests = JavaRequests::default();
         self.plain_leader = PlainLeader::Unasked;
@@ -120,6 +121,7 @@ impl Node {
         self.submit_all_again(now, tree, clients);
         // An upgrade that the same leader may still receive is not requested again.
         self.settle_upgrades(tree, now);
+        self.leave_old_route(clients);
         self.restart_local(now, tree, clients);
         self.resume_again(now, clients);
         self.follow_up(now);

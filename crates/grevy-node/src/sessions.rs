@@ -171,6 +171,8 @@ impl Node {
         let Some(at) = resuming.iter().position(|resuming| !resuming.is_open) else {
             return;
         };
+        let is_local = self.local.clock.knows(session);
+        let valid = valid || is_local;
         resuming[at].is_open = valid;
         let Resuming { ask, .. } = resuming[at];
         if !valid {
@@ -178,7 +180,7 @@ impl Node {
             clients.with(ask.client, |c| c.session_refused(session));
             return;
         }
-        if !self.clock.knows(session) {
+        if !is_local && !self.clock.knows(session) {
             self.clock.open(session, ask.timeout, now.time);
         }
         self.try_resume(now, clients, session, at);

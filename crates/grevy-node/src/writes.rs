@@ -52,6 +52,8 @@ impl Node {
             return;
         }
         if self.lacks_dialect(request.op) {
+            // Later requests must not pass while the connection's end waits in the queue (P1).
+            self.client_closed(client, Some(session), now.time);
             return self.queue.push_back(Queued::Lost { session, client });
         }
         // A request behind the end of its session takes no effect (P18).
@@ -253,6 +255,8 @@ impl Node {
             (OpCode::CloseSession, Err(ErrorCode::SessionExpired)) => {
                 Err(ErrorCode::SessionExpired)
             }
+            // Any other outcome could pass for that of a request on the session's new connection.
+            (_, Err(ErrorCode::SessionMoved)) => Err(ErrorCode::SessionMoved),
             _ => pending.prepare(tree, &request.write(), &context),
         };
         let header = prepared.as_ref().ok().map(|p| context.header(&p.txn));

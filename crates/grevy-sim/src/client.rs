@@ -43,6 +43,8 @@ pub struct Client {
     deaf: bool,
     /// Whether the client sends no new requests, because the run is ending.
     pub quiet: bool,
+    /// The server that the client mostly tries.
+    pub(crate) favourite: Option<usize>,
     /// Whether the client only changes the ensemble.
     is_operator: bool,
     /// Whether the client accepts a server without a leader.
@@ -99,6 +101,7 @@ impl Client {
             asleep_until: Time(0),
             deaf: false,
             quiet: false,
+            favourite: None,
             is_operator: false,
         }
     }
@@ -381,7 +384,8 @@ impl Client {
             read_only: self.can_be_read_only,
         };
         // If the server is down, the next attempt picks one at random again.
-        let server = self.random.index(ctx.up.len());
+        let favourite = self.favourite.filter(|_| !self.random.one_in(5));
+        let server = favourite.unwrap_or_else(|| self.random.index(ctx.up.len()));
         let link = ctx.dial(Some(self.number), self.address, server);
         let conversation = self.converse(ctx, link, asked);
         self.next_xid = self.first_xid.unwrap_or(self.next_xid);

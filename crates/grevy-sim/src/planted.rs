@@ -104,6 +104,8 @@ pub enum Bug {
     ShowsHalves,
     /// Takes a link for silent while a packet arrives slowly.
     AwaitsWholePackets,
+    /// Accepts writes of local sessions from a route that their server has left.
+    ForgetsRoutes,
 }
 
 impl Bug {
@@ -157,6 +159,7 @@ impl Bug {
         Self::ForgetsLimits,
         Self::ShowsHalves,
         Self::AwaitsWholePackets,
+        Self::ForgetsRoutes,
     ];
 
     /// Returns the name for the command line.

@@ -14,6 +14,7 @@ mod removal;
 mod restore;
 mod restored;
 mod room;
+mod routes;
 mod sessions;
 mod strange;
 mod unknown_epoch;
@@ -35,6 +36,7 @@ pub use removal::{
 pub use restore::{Failing, restored_while_running};
 pub use restored::{RestoredFrom, all_restored, restored_and_down};
 pub use room::full_together;
+pub use routes::{Sessions, changing_masters};
 pub use sessions::{Deafness, deaf_servers};
 pub use strange::emptied_beside_strange_data;
 pub use unknown_epoch::unknown_epoch;

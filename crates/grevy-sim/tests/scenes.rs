@@ -2,13 +2,14 @@
 
 use grevy_sim::Bug;
 use grevy_sim::scenes::{
-    Absence, Deafness, Failing, Loss, Order, Outage, RestoredFrom, WithoutVote, all_restored,
-    bare_quorum, change_broken_off, change_half_heard, change_interrupted, counter_runs_out,
-    deaf_servers, emptied_and_down, emptied_beside_strange_data, frozen_before_newleader,
-    full_together, heir_that_stands_still, held_lock, interrupted_elections, java_learners,
-    lagging, lagging_and_damaged, leader_cut_off, leader_removed, lost_for_good, one_becomes_three,
-    passing_data, restored_and_down, restored_while_running, rolling_restart, two_emptied,
-    unknown_epoch, unreachable_heir, vote_given_back, with_other_data,
+    Absence, Deafness, Failing, Loss, Order, Outage, RestoredFrom, Sessions, WithoutVote,
+    all_restored, bare_quorum, change_broken_off, change_half_heard, change_interrupted,
+    changing_masters, counter_runs_out, deaf_servers, emptied_and_down,
+    emptied_beside_strange_data, frozen_before_newleader, full_together, heir_that_stands_still,
+    held_lock, interrupted_elections, java_learners, lagging, lagging_and_damaged, leader_cut_off,
+    leader_removed, lost_for_good, one_becomes_three, passing_data, restored_and_down,
+    restored_while_running, rolling_restart, two_emptied, unknown_epoch, unreachable_heir,
+    vote_given_back, with_other_data,
 };
 use std::time::Duration;
 
@@ -441,4 +442,24 @@ fn requests_that_wait_at_the_leader_keep_all_guarantees() {
         learners += outcome.counts.of("Java learners");
     }
     assert!(learners > 0);
+}
+
+#[test]
+fn writes_keep_their_order_while_observers_change_their_masters() {
+    for sessions in Sessions::ALL {
+        for seed in 1..=3 {
+            let outcome = changing_masters(seed, sessions, None);
+            assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+            assert!(outcome.counts.of("changes of masters") > 10);
+        }
+    }
+}
+
+#[test]
+fn a_leader_that_accepts_writes_from_old_routes_is_found() {
+    let found = (1..=SEEDS).any(|seed| {
+        let outcome = changing_masters(seed, Sessions::Local, Some(Bug::ForgetsRoutes));
+        outcome.violations.iter().any(|v| v.property == "P1")
+    });
+    assert!(found);
 }

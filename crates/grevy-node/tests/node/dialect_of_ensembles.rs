@@ -98,6 +98,28 @@ fn clickhouse_asks_again_once_the_new_leader_does_not_know_its_writes() {
     assert!(!cluster.exists(at, "/a"));
 }
 
+#[test]
+fn a_write_behind_one_that_the_leader_does_not_know_takes_no_effect() {
+    let mut cluster = started(1, &[0, 1, 2]);
+    let at = (cluster.leader().unwrap() + 1) % 3;
+    let (client, _) = clickhouse(&mut cluster, at);
+    // The connection is closed only behind this proposal.
+    cluster.stuck.extend(0..3);
+    cluster.create(at, client, "/first");
+    cluster.finish_all();
+    cluster.request(
+        at,
+        client,
+        OpCode::CreateIfNotExists,
+        &create_record("/lost", 0),
+    );
+    cluster.create(at, client, "/behind");
+    cluster.stuck.clear();
+    cluster.finish_all();
+    assert_eq!(cluster.closing(at, client), Some(CloseReason::RequestLost));
+    assert!(cluster.exists(at, "/first") && !cluster.exists(at, "/behind"));
+}
+
 /// A znode of the next test, and what became of the requests about it.
 #[derive(Default)]
 struct Fate {

@@ -26,6 +26,7 @@ mod pace;
 mod read_only;
 mod reaping;
 mod reconfiguration;
+mod routes;
 mod sasl;
 mod screening;
 mod sessions;

@@ -3,7 +3,7 @@
 //! run, each request gets a unique number, and each transaction gets the number of its most likely
 //! request. The checkers then judge whether the two fit.
 
-use super::local;
+use super::{local, p09};
 use crate::history::{Frame, Heard, History};
 use crate::model::txn::{Change, LoggedTxn};
 use crate::net::LinkId;
@@ -94,7 +94,10 @@ fn number(connection: usize, xid: i32) -> i32 {
 fn attribute(history: &History, entries: &mut [LoggedTxn]) {
     let (mut requests, mut settled) = requests(history);
     let mut last = BTreeMap::new();
-    for entry in entries.iter_mut().filter(|entry| entry.cxid != 0) {
+    let mut entries: Vec<_> = entries.iter_mut().filter(|entry| entry.cxid != 0).collect();
+    // A late refusal from an old connection fits any request, and must not take that of a later transaction.
+    entries.sort_by_key(|entry| p09::is_moved(&entry.change));
+    for entry in entries {
         let proposed = history.ledger.reached.get(&entry.zxid);
         let proposed = proposed.copied().unwrap_or(u64::MAX);
         let candidates = requests.get_mut(&(entry.session, entry.cxid));

@@ -69,7 +69,7 @@ pub fn check(case: &mut Case<'_>, entry: &LoggedTxn, before: &Model) {
 }
 
 /// Whether the request failed because its session had moved to another server.
-fn is_moved(change: &Change) -> bool {
+pub(super) fn is_moved(change: &Change) -> bool {
     let moved = Change::Error(ErrorCode::SessionMoved.wire());
     match change {
         Change::Multi(parts) => parts.contains(&moved),

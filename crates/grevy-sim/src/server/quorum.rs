@@ -9,7 +9,7 @@ use crate::planted::Bug;
 use crate::world::{Context, Event, Route};
 use grevy_node::Time;
 use grevy_proto::quorum::{Packet, SNAPSHOT_SIGNATURE};
-use grevy_proto::{Encode, OpCode, ServerId, Zxid};
+use grevy_proto::{Encode, OpCode, ServerId, SessionId, Zxid};
 use std::time::Duration;
 
 /// `jute.maxbuffer`, with its extra size.
@@ -425,6 +425,12 @@ impl Server {
             info.acknowledges = false;
             node.set_room_for_java_requests(1);
             ctx.counts.did("Java learners");
+        }
+        if let Packet::Request(request) = &mut packet
+            && request.op == OpCode::Sync.wire()
+            && ctx.options.bug == Some(Bug::ForgetsRoutes)
+        {
+            request.session = SessionId::NONE;
         }
         acks::receives(ctx, self.index, link, other, &packet);
         if let Packet::Snap(zxid) = packet {

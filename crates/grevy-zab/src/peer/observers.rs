@@ -77,6 +77,11 @@ impl Peer {
 
 // As an observer.
 impl Peer {
+    /// Whether observers of this ensemble connect to followers (`observerMasterPort`).
+    pub fn has_observer_masters(&self) -> bool {
+        self.common.limits.observer_masters
+    }
+
     /// Returns the next follower for an observer to try, in random order; `None`: the leader
     /// itself, after all of them. Source: `QuorumPeer.findLearnerMaster`.
     pub(super) fn next_master(&mut self, leader: ServerId) -> Option<ServerId> {

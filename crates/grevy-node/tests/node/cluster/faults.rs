@@ -94,6 +94,17 @@ impl Cluster {
         }
     }
 
+    pub(super) fn is_held_up(&self, channel: &Channel) -> bool {
+        let Channel::Link(to, link) = channel else {
+            return false;
+        };
+        let far = self.servers[*to]
+            .run
+            .as_ref()
+            .and_then(|run| run.links.get(link));
+        far.is_some_and(|(from, _)| self.held_up.contains(&(*from, *to)))
+    }
+
     /// Empties the disk of a server that is not running.
     pub fn wipe(&mut self, at: usize) {
         assert!(!self.is_up(at));

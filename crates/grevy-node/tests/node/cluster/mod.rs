@@ -127,6 +127,8 @@ pub struct Cluster {
     pub stuck: BTreeSet<usize>,
     /// Servers that read no messages.
     pub behind: BTreeSet<usize>,
+    /// Pairs of a sender and a receiver whose packets wait on their way.
+    pub held_up: BTreeSet<(usize, usize)>,
     /// Servers that do not say that they know the dialect of ClickHouse Keeper, as Java servers.
     pub lacks_dialect: BTreeSet<usize>,
     /// Whether reads of new connections wait until the leader is confirmed.
@@ -204,6 +206,7 @@ impl Cluster {
             deaf: BTreeSet::new(),
             stuck: BTreeSet::new(),
             behind: BTreeSet::new(),
+            held_up: BTreeSet::new(),
             lacks_dialect: BTreeSet::new(),
             confirm_reads: false,
             leaders_are_java: false,
@@ -721,7 +724,7 @@ impl Cluster {
             .keys()
             .filter(|channel| match channel {
                 Channel::Election(_, to) | Channel::Link(to, _) => {
-                    self.is_up(*to) && !self.behind.contains(to)
+                    self.is_up(*to) && !self.behind.contains(to) && !self.is_held_up(channel)
                 }
             })
             .cloned()
