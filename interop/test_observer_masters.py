@@ -1,5 +1,7 @@
 """Observers that connect to followers (`observerMasterPort`), with Grevy and Java servers in both roles."""
 
+import contextlib
+
 import pytest
 
 from harness import records
@@ -64,3 +66,33 @@ def test_observer_switches_to_another_follower(observed):
         observed.start(3)
         load.progress()
     load.judge(java_may={"P22"})
+
+
+@pytest.mark.parametrize("observed", ["is observed by java"], indirect=True)
+def test_a_java_observer_serves_others_after_a_write_of_a_session_that_has_left(observed):
+    with open_session(observed.port(4)) as old, resume_session(observed.port(master(observed)), old.session):
+        old.send(Op.CREATE, records.create("/late"))
+        with contextlib.suppress(OSError):
+            old.receive()
+        wait_until(lambda: observed.mode(4) == "observer", "it observes")
+        with open_session(observed.port(4)) as other:
+            other.ok(Op.CREATE, records.create("/late"))
+
+
+@pytest.mark.parametrize("voters", ["own own own", "java java own", "own own java"])
+def test_local_sessions_write_before_and_after_their_observer_has_changed_the_master(new_ensemble, voters):
+    config = {"observerMasterPort": str(free_port()), "localSessionsEnabled": "true"}
+    ensemble = new_ensemble(*voters.split(), "own", observers={4}, config=config, hosts=True).start_led_by(3)
+
+    def write_and_resume(path):
+        with open_session(ensemble.port(4)) as client:
+            client.ok(Op.CREATE, records.create(path))
+        with resume_session(ensemble.port(4), client.session) as client:
+            client.ok(Op.SYNC, records.path_only(path))
+            client.ok(Op.SET_DATA, records.set_data(path, b"resumed"))
+
+    write_and_resume("/before")
+    first = master(ensemble)
+    ensemble.kill(first)
+    wait_until(lambda: master(ensemble) != first and ensemble.mode(4) == "observer", "it has another master")
+    write_and_resume("/after")

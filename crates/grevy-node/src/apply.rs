@@ -407,13 +407,13 @@ impl Node {
                     clients.with(client, |c| c.close(reason));
                 }
             }
-            (Txn::Error(_), Some((client, OpCode::CreateSession))) => {
-                clients.with(client, |c| c.session_refused(session));
-            }
             // Nothing else would tell the client that its session has moved, for example when an
             // earlier attempt to connect elsewhere got through late (ZOOKEEPER-710).
             (txn, Some((client, _))) if is_moved(txn) => {
                 clients.with(client, |c| c.close(CloseReason::SessionMoved(session)));
+            }
+            (Txn::Error(_), Some((client, OpCode::CreateSession))) => {
+                clients.with(client, |c| c.session_refused(session));
             }
             (_, Some((client, OpCode::DialectMulti))) => {
                 clients.with(client, |c| c.complete_dialect(txn, &applied, view));

@@ -265,9 +265,9 @@ impl Node {
             self.routes.note_sync(&request, learner);
             return self.peer.sync(Some(link));
         }
-        // Its connection is closed, so nobody waits for an answer.
+        // A Java master would wait for ever for the transaction of a dropped request.
         if self.is_on_old_route(&request, learner) {
-            return;
+            return self.decide(now, tree, Asker::Learner { has_session: false }, &request);
         }
         let owner = Owner::Learner(learner);
         let is_new = request.op == OpCode::CreateSession;
@@ -276,6 +276,10 @@ impl Node {
         if is_new {
             self.reports.entry(link).or_insert(now.time);
             self.clock.expect_reports(request.session, link);
+            // An upgraded session must not go to a write that is still on an old route.
+            if self.routes.learner_of(request.session).is_some() {
+                self.clock.admit(request.session, owner);
+            }
         } else {
             // Reports may wait behind requests. A learner that hangs soon forwards only new sessions.
             self.learner_is_busy(now, link);

@@ -296,7 +296,7 @@ impl Node {
             room_for_long_writes: effort::VERY_LONG,
             java_requests: JavaRequests::default(),
             room_for_java_requests: java_requests::ROOM,
-            routes: Routes::default(),
+            routes: Routes::new(config.server_id, mix(config.seed)),
             pace: Pace::default(),
             link_delay: LinkDelay::default(),
             slow_watchers: SlowWatchers::default(),

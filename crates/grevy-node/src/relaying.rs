@@ -12,6 +12,7 @@ use crate::reports::PlainLeader;
 use crate::time::{Now, Time};
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::format;
 use alloc::vec::Vec;
 use grevy_proto::quorum::{ECHO, Forwarded, Packet};
 use grevy_proto::{Decode as _, OpCode, ServerId, SessionId};
@@ -160,12 +161,17 @@ impl Node {
     }
 
     /// Tells an observer to close the session's connection. That would wait for ever for its dropped request, and might
-    /// keep the session alive. A Java server would take the packet for an answer.
+    /// keep the session alive. A Java server knows no such packet, and expects a transaction for each request.
     fn tell_of_move(&mut self, link: LinkId, session: SessionId) {
         if self.peer.serves_grevy_observer(link) {
             let timeout = MOVED;
             self.peer
                 .send(link, Packet::Revalidate { session, timeout });
+        } else {
+            let why = format!(
+                "the observer wrote for session {session}, which has moved; it will connect again"
+            );
+            self.peer.dismiss_observer(link, &why);
         }
     }
 

@@ -171,17 +171,13 @@ impl Node {
         let Some(at) = resuming.iter().position(|resuming| !resuming.is_open) else {
             return;
         };
-        let is_local = self.local.clock.knows(session);
-        let valid = valid || is_local;
+        let valid = valid || self.local.clock.knows(session);
         resuming[at].is_open = valid;
         let Resuming { ask, .. } = resuming[at];
         if !valid {
             self.take_resuming(session, at);
             clients.with(ask.client, |c| c.session_refused(session));
             return;
-        }
-        if !is_local && !self.clock.knows(session) {
-            self.clock.open(session, ask.timeout, now.time);
         }
         self.try_resume(now, clients, session, at);
     }
@@ -228,7 +224,7 @@ impl Node {
             true => &mut self.local.clock,
             false => &mut self.clock,
         };
-        // The session may have ended meanwhile.
+        // The session may have ended meanwhile, or the leader may have refused its upgrade.
         let is_open = clock.knows(session);
         let opened = clients.with(ask.client, |c| match is_open {
             true => c.session_opened(session, now.time),

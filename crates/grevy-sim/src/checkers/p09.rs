@@ -134,6 +134,8 @@ fn internal(entry: &LoggedTxn, before: &Model) -> Result<Change, &'static str> {
         Change::Multi(_) if entry.session == 0 => Ok(entry.change.clone()),
         // The znode was gone or in use when the reaper's request was decided.
         Change::Error(_) if entry.session == 0 => Ok(entry.change.clone()),
+        // The upgrade of a local session came on an old route.
+        change if entry.cxid == 0 && is_moved(change) => Ok(change.clone()),
         _ => Err("no client requested this change"),
     }
 }

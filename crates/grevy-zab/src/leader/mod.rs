@@ -369,7 +369,8 @@ impl Leader {
         }
     }
 
-    fn hang_up(&mut self, common: &mut Common, link: LinkId, why: &str) {
+    /// Ends a learner's connection.
+    pub fn hang_up(&mut self, common: &mut Common, link: LinkId, why: &str) {
         self.link_lost(link);
         common.hang_up(link, why);
     }

@@ -28,6 +28,13 @@ impl Peer {
         observers.any(|observer| observer == link)
     }
 
+    /// Ends the connection of an observer that this follower serves.
+    pub fn dismiss_observer(&mut self, link: LinkId, why: &str) {
+        if let Some(relay) = &mut self.relay {
+            relay.hang_up(&mut self.common, link, why);
+        }
+    }
+
     /// Handles a new connection to this server's port for observers.
     pub fn observer_accepted(&mut self, now: Time, link: LinkId) {
         let may_follow = !matches!(self.role, Role::Leading(_) | Role::Retired)
