@@ -2,6 +2,7 @@
 
 import contextlib
 import random
+import socket
 from pathlib import Path
 
 import pytest
@@ -78,3 +79,43 @@ def test_clients_that_read_the_same_large_value_late_all_get_it(server):
         assert sum(in_sockets(server.port)) < 600 * MIB
         assert all(read(sock, 24 + len(value))[24:] == value for sock in crowd.sockets())
     await_no_loans(server)
+
+
+def value_of(number):
+    return random.Random(number).randbytes(1_000_000)
+
+
+def get_of(number):
+    return frame(int32(1) + int32(Op.GET_DATA) + records.path_and_watch(f"/{number}"))
+
+
+@contextlib.contextmanager
+def pausing_readers(server, writer, count):
+    """Yields the sockets of clients whose answers have begun, each with a value of its own."""
+    for number in range(count):
+        writer.ok(Op.CREATE, records.create(f"/{number}", value_of(number)))
+    with crowd_of(count, server.port) as crowd:
+        sockets = list(crowd.sockets())
+        for number, sock in enumerate(sockets):
+            sock.settimeout(120)
+            # Several answers exceed the largest room of a socket.
+            sock.sendall(get_of(number) * 8)
+        assert all(sock.recv(1, socket.MSG_PEEK) for sock in sockets)
+        yield sockets
+
+
+@pytest.mark.timeout(300)
+def test_clients_that_read_different_large_values_late_all_get_them(server):
+    with connected(server.port) as writer, pausing_readers(server, writer, 400) as sockets:
+        for number, sock in enumerate(sockets):
+            value = value_of(number)
+            assert read(sock, 8 * (24 + len(value) + 68)).count(value) == 8, f"client {number}"
+        assert memory(server, "VmHWM") < (400 + 64) * MIB
+
+
+@pytest.mark.timeout(300)
+def test_clients_that_do_not_read_keep_few_deleted_values_in_memory(server):
+    with connected(server.port) as writer, pausing_readers(server, writer, 400):
+        for number in range(400):
+            writer.ok(Op.DELETE, records.path_only(f"/{number}") + int32(-1))
+        wait_until(lambda: memory(server, "VmRSS") < 160 * MIB, "most values are free")

@@ -19,7 +19,7 @@ use grevy_proto::{
 };
 use grevy_tree::permission::Checker;
 use grevy_tree::watch::{CatchUp, WatchMode, WatcherId, WatcherType};
-use grevy_tree::{Tree, Znode};
+use grevy_tree::{LongData, Tree, Znode};
 
 /// Whether [`answer`] handles the operation.
 pub fn is_read(op: OpCode) -> bool {
@@ -104,9 +104,52 @@ pub fn answer<W: Watches>(
     caller: &mut Caller<'_>,
     op: OpCode,
     xid: Xid,
-    mut reader: Reader<'_>,
+    reader: Reader<'_>,
     view: View<'_, W>,
 ) -> ErrorCode {
+    let (code, gap) = answer_with_gap(caller, op, xid, reader, view);
+    if let Some(gap) = gap {
+        gap.copy_into(caller.output);
+    }
+    code
+}
+
+/// Long data that were left out of an answer, so that nobody has to copy them.
+pub(crate) struct Gap {
+    /// Their place in the output.
+    pub at: usize,
+    pub data: LongData,
+}
+
+impl Gap {
+    /// Appends the record of a getData without its data.
+    #[cold]
+    fn leave(znode: &Znode<'_>, data: LongData, output: &mut Vec<u8>) -> Self {
+        let stat = znode.stat();
+        stat.data_length.encode(output);
+        let at = output.len();
+        stat.encode(output);
+        Self { at, data }
+    }
+
+    /// Copies the data to their place.
+    pub fn copy_into(self, output: &mut Vec<u8>) {
+        let behind = output.split_off(self.at);
+        output.reserve(self.data.bytes().len() + behind.len());
+        output.extend_from_slice(self.data.bytes());
+        output.extend_from_slice(&behind);
+    }
+}
+
+/// Like [`answer`], but leaves out the long data of a getData.
+#[inline]
+pub(crate) fn answer_with_gap<W: Watches>(
+    caller: &mut Caller<'_>,
+    op: OpCode,
+    xid: Xid,
+    mut reader: Reader<'_>,
+    view: View<'_, W>,
+) -> (ErrorCode, Option<Gap>) {
     let result = match op {
         OpCode::SetWatches => SetWatches::decode(&mut reader).map(|standard| {
             let request = SetWatches2 {
@@ -126,22 +169,23 @@ pub fn answer<W: Watches>(
     ReplyHeader::ok(xid, view.tree.last_zxid()).encode(caller.output);
     let record_start = caller.output.len();
     let result = match result {
-        Ok(()) if op == OpCode::Ping => Ok(()),
+        Ok(()) if op == OpCode::Ping => Ok(None),
         Ok(()) => record(caller, &Checker::default(), op, &mut reader, view),
         Err(error) => Err(error.into()),
     };
-    let code = match result {
-        Ok(()) => ErrorCode::Ok,
+    let (code, gap) = match result {
+        Ok(gap) => (ErrorCode::Ok, gap),
         Err(Failure(code)) => {
             // The header ends with the code.
             caller.output.truncate(record_start - size_of::<i32>());
             code.wire().encode(caller.output);
-            code
+            (code, None)
         }
     };
-    let len = i32::try_from(caller.output.len() - start - 4).unwrap_or(i32::MAX);
+    let left_out = gap.as_ref().map_or(0, |gap| gap.data.bytes().len());
+    let len = i32::try_from(caller.output.len() + left_out - start - 4).unwrap_or(i32::MAX);
     caller.output[start..start + 4].copy_from_slice(&len.to_be_bytes());
-    code
+    (code, gap)
 }
 
 /// Whether a read has the same answer as before a transaction of which `tree` has a part. Says no to
@@ -244,7 +288,7 @@ fn record<W: Watches>(
     op: OpCode,
     reader: &mut Reader<'_>,
     view: View<'_, W>,
-) -> Result<(), Failure> {
+) -> Result<Option<Gap>, Failure> {
     match op {
         OpCode::Exists => {
             let Read { path, watch } = Read::decode(reader)?;
@@ -268,7 +312,7 @@ fn record<W: Watches>(
             let Read { path, watch } = Read::decode(reader)?;
             let told = view.config.dialect.as_ref().and_then(|it| it.told(&path));
             if let Some(told) = told {
-                return dialect::tell(caller, told);
+                return dialect::tell(caller, told).map(|()| None);
             }
             let znode = readable(caller, checker, &path, view)?;
             if path == FEATURE_FLAGS {
@@ -276,6 +320,9 @@ fn record<W: Watches>(
             }
             if watch {
                 add_watch(caller, &path, WatchMode::Data, view);
+            }
+            if let Some(data) = znode.long_data() {
+                return Ok(Some(Gap::leave(&znode, data, caller.output)));
             }
             get_data(&znode).encode(caller.output);
         }
@@ -345,7 +392,7 @@ fn record<W: Watches>(
         // Set watches have no record.
         _ => {}
     }
-    Ok(())
+    Ok(None)
 }
 
 #[inline]

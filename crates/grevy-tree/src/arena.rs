@@ -4,6 +4,7 @@ mod places;
 
 use crate::blobs::{Blob, Blobs};
 use crate::children::Children;
+use crate::long_data::LongData;
 use crate::prefetch::prefetch;
 use crate::short::{are_equal, copy};
 use alloc::boxed::Box;
@@ -227,6 +228,14 @@ impl Arena {
         let node = self.node(id);
         let bytes = self.blobs.get(node.blob, node.blob_len());
         (node.data_len != NULL).then(|| &bytes[node.name_len as usize..])
+    }
+
+    /// Shares a znode's data, if these are long.
+    #[inline]
+    pub(crate) fn long_data(&self, id: u32) -> Option<LongData> {
+        let node = self.node(id);
+        self.blobs
+            .share(node.blob, node.blob_len(), node.name_len as usize)
     }
 
     /// Brings a znode into the processor's cache, without its name and data: see

@@ -3,7 +3,9 @@
 //! A znode's name and data are one string here. A separate allocation for each would cost a header,
 //! a fat pointer and a call of the allocator per znode. Slots of a few sizes avoid that: 256 of
 //! them share an allocation. Strings longer than the largest slot get their own allocation.
+//! Readers may [share](crate::LongData) the longest ones.
 
+use crate::long_data::{LongData, LongString};
 use crate::prefetch::prefetch_room;
 use crate::short::copy;
 use alloc::boxed::Box;
@@ -17,7 +19,7 @@ pub(crate) struct Blob(u32);
 #[derive(Default)]
 pub(crate) struct Blobs {
     classes: [Class; CLASSES],
-    large: Vec<Box<[u8]>>,
+    large: Vec<Large>,
     vacant_large: Vec<u32>,
     /// Bytes of all large strings. Adding up millions for each report would keep clients waiting.
     large_len: usize,
@@ -31,10 +33,7 @@ impl Blobs {
             Allocation::Empty => Blob(0),
             Allocation::Slot(class, size) => Blob(self.classes[class].insert(head, tail, size)),
             Allocation::Large => {
-                let mut bytes = Vec::with_capacity(len);
-                bytes.extend_from_slice(head);
-                bytes.extend_from_slice(tail);
-                let bytes = bytes.into_boxed_slice();
+                let bytes = Large::new([head, tail].concat().into());
                 self.large_len += len;
                 match self.vacant_large.pop() {
                     Some(index) => {
@@ -63,7 +62,19 @@ impl Blobs {
         match class_of(len) {
             Allocation::Empty => &[],
             Allocation::Slot(class, size) => self.classes[class].slot(blob.0, size, len),
-            Allocation::Large => &self.large[blob.0 as usize],
+            Allocation::Large => self.large[blob.0 as usize].bytes(),
+        }
+    }
+
+    /// Shares the string at `blob` without its first `skip` of `len` bytes, if the rest is long enough.
+    #[inline]
+    pub(crate) fn share(&self, blob: Blob, len: usize, skip: usize) -> Option<LongData> {
+        if len - skip < LongData::SHORTEST {
+            return None;
+        }
+        match &self.large[blob.0 as usize] {
+            Large::Own(_) => None,
+            Large::Shared(string) => Some(string.share(skip)),
         }
     }
 
@@ -81,16 +92,17 @@ impl Blobs {
             (Allocation::Slot(class, size), Allocation::Slot(new_class, _))
                 if class == new_class =>
             {
-                self.classes[class].slot_mut(blob.0, size)
+                Some(self.classes[class].slot_mut(blob.0, size))
             }
             (Allocation::Large, Allocation::Large) if len == new_len => {
-                &mut self.large[blob.0 as usize]
+                self.large[blob.0 as usize].bytes_mut()
             }
-            _ => {
-                let head: Box<[u8]> = self.get(blob, len)[..keep].into();
-                self.remove(blob, len);
-                return self.insert(&head, tail);
-            }
+            _ => None,
+        };
+        let Some(bytes) = bytes else {
+            let head: Box<[u8]> = self.get(blob, len)[..keep].into();
+            self.remove(blob, len);
+            return self.insert(&head, tail);
         };
         copy(tail, &mut bytes[keep..]);
         blob
@@ -102,10 +114,40 @@ impl Blobs {
             Allocation::Empty => {}
             Allocation::Slot(class, size) => self.classes[class].give_back(blob.0, size),
             Allocation::Large => {
-                self.large[blob.0 as usize] = Box::default();
+                self.large[blob.0 as usize] = Large::Own(Box::default());
                 self.vacant_large.push(blob.0);
                 self.large_len -= len;
             }
+        }
+    }
+}
+
+/// A string with an allocation of its own.
+enum Large {
+    Own(Box<[u8]>),
+    Shared(LongString),
+}
+
+impl Large {
+    fn new(bytes: Box<[u8]>) -> Self {
+        match bytes.len() {
+            ..LongData::SHORTEST => Self::Own(bytes),
+            _ => Self::Shared(LongString::new(bytes)),
+        }
+    }
+
+    #[inline]
+    fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Own(bytes) => bytes,
+            Self::Shared(string) => string.bytes(),
+        }
+    }
+
+    fn bytes_mut(&mut self) -> Option<&mut [u8]> {
+        match self {
+            Self::Own(bytes) => Some(bytes),
+            Self::Shared(string) => string.bytes_mut(),
         }
     }
 }
@@ -284,6 +326,24 @@ mod tests {
         assert_eq!(blobs.memory(), 2000);
         blobs.remove(blob, 2000);
         assert_eq!(blobs.memory(), 0);
+    }
+
+    #[test]
+    fn shared_data_keep_their_bytes_and_become_outdated_with_the_next_change() {
+        const LEN: usize = LongData::SHORTEST + 4;
+        let mut blobs = Blobs::default();
+        let blob = blobs.insert(b"name", &[1; LEN - 4]);
+        assert!(blobs.share(blob, LEN, 5).is_none());
+        let [old, other] = [(); 2].map(|()| blobs.share(blob, LEN, 4).unwrap());
+        assert_eq!((old.is_outdated(), old.share_of_memory()), (false, LEN / 2));
+        let blob = blobs.replace_tail(blob, LEN, 4, &[2; LEN - 4]);
+        let new = blobs.share(blob, LEN, 4).unwrap();
+        drop(other);
+        assert_eq!((old.is_outdated(), old.share_of_memory()), (true, LEN));
+        assert!(!new.is_outdated());
+        blobs.remove(blob, LEN);
+        assert!(new.is_outdated());
+        assert!(old.bytes() == [1; LEN - 4] && new.bytes() == [2; LEN - 4]);
     }
 
     #[test]

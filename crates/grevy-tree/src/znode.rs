@@ -2,6 +2,7 @@
 
 use crate::acl_table;
 use crate::ephemeral_type::EphemeralType;
+use crate::long_data::LongData;
 use crate::permission::AccessList;
 use crate::tree::Tree;
 use alloc::string::String;
@@ -40,6 +41,12 @@ impl<'a> Znode<'a> {
     #[inline]
     pub fn data(&self) -> Option<&'a [u8]> {
         self.tree.arena.data(self.id)
+    }
+
+    /// The znode's data for use without the tree; `None` below [`LongData::SHORTEST`] bytes.
+    #[inline]
+    pub fn long_data(&self) -> Option<LongData> {
+        self.tree.arena.long_data(self.id)
     }
 
     /// The length of the data in bytes.

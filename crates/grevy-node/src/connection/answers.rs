@@ -92,7 +92,10 @@ impl Connection {
             speaks: &mut self.speaks,
             looked_at: 0,
         };
-        let code = reads::answer(&mut caller, op, xid, reader, view);
+        let (code, gap) = reads::answer_with_gap(&mut caller, op, xid, reader, view);
+        if let Some(gap) = gap {
+            self.output.fill(gap);
+        }
         self.answers.add(before, self.output.len());
         self.limit_long_paths(record.len(), view);
         self.stats.count_reply(op, xid, zxid, received, view.now);

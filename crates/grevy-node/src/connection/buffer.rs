@@ -2,16 +2,18 @@
 
 use super::Frames;
 use crate::events::SharedFrames;
+use crate::reads::Gap;
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use grevy_tree::LongData;
 
 /// Events do not make a tail grow that has so many bytes. A few bytes would double the memory of a long answer, and copy it.
 const LONG_TAIL: usize = 64 << 10;
 
 /// The output of a connection, in pieces. Most often, there is just one piece: the *tail*, to which all is appended.
-/// Events that many connections share are pieces of their own, and end the tail before them.
+/// Events that many connections share are pieces of their own, and end the tail before them. The same holds for long data of znodes.
 #[derive(Debug, Default)]
 pub struct OutputBuffer {
     earlier: Option<Box<Earlier>>,
@@ -27,6 +29,8 @@ struct Earlier {
     shared: usize,
     /// Capacity of the other pieces.
     own: usize,
+    /// Number of pieces with long data.
+    data: usize,
 }
 
 #[derive(Debug)]
@@ -36,6 +40,17 @@ enum Piece {
     /// Bytes that were [compared](OutputBuffer::compare) in vain.
     Unique(Box<[u8]>),
     Equal(Arc<[u8]>),
+    Data(Box<Data>),
+}
+
+/// Long data of a znode, which stay where the tree has stored them.
+#[derive(Debug)]
+struct Data {
+    data: LongData,
+    /// Bytes that count as the connection's own memory.
+    counted: usize,
+    /// Whether nothing counts until the data are outdated.
+    is_waived: bool,
 }
 
 /// The result of comparing the start of some output with the output of other connections.
@@ -54,6 +69,7 @@ impl Piece {
             Self::Shared(frames) => frames.bytes(),
             Self::Unique(bytes) => bytes,
             Self::Equal(bytes) => bytes,
+            Self::Data(it) => it.data.bytes(),
         }
     }
 
@@ -63,6 +79,7 @@ impl Piece {
             Self::Own(bytes) => (bytes.capacity(), 0),
             Self::Unique(bytes) => (bytes.len(), 0),
             Self::Shared(_) | Self::Equal(_) => (0, self.bytes().len()),
+            Self::Data(it) => (it.counted, self.bytes().len().saturating_sub(it.counted)),
         }
     }
 }
@@ -73,6 +90,7 @@ impl Earlier {
         let (own, shared) = piece.sizes();
         self.own += own;
         self.shared += shared;
+        self.data += usize::from(matches!(piece, Piece::Data(_)));
         self.pieces.push_back(piece);
     }
 
@@ -92,6 +110,24 @@ impl Earlier {
         let (own, shared) = piece.sizes();
         self.own -= own;
         self.shared -= shared;
+        self.data -= usize::from(matches!(piece, Piece::Data(_)));
+    }
+
+    /// Counts the memory of long data anew, after waiving it if `waives`.
+    fn recount(&mut self, waives: bool) {
+        for piece in &mut self.pieces {
+            let before = piece.sizes();
+            if let Piece::Data(it) = piece {
+                it.is_waived |= waives;
+                it.counted = match it.is_waived && !it.data.is_outdated() {
+                    true => 0,
+                    false => it.data.share_of_memory(),
+                };
+            }
+            let (own, shared) = piece.sizes();
+            self.own = self.own + own - before.0;
+            self.shared = self.shared + shared - before.1;
+        }
     }
 
     /// The pieces at the end that are neither shared nor compared, last first.
@@ -130,10 +166,48 @@ impl OutputBuffer {
         self.earlier.as_ref().map_or(0, |earlier| earlier.shared)
     }
 
-    /// Bytes of memory that this connection alone takes up.
+    /// Bytes of memory that this connection alone takes up, and its share of long data.
     pub fn memory(&self) -> usize {
         let memory = |it: &Earlier| it.own + it.pieces.capacity() * size_of::<Piece>();
         self.earlier.as_deref().map_or(0, memory) + self.tail.capacity()
+    }
+
+    /// Whether there are long data of a znode, which need a [recount](Self::recount_data) from time to time.
+    pub fn has_data(&self) -> bool {
+        self.earlier.as_ref().is_some_and(|it| it.data > 0)
+    }
+
+    /// Updates the [memory](Self::memory) of long data. Other readers may have come or gone, or the znode may have changed.
+    pub fn recount_data(&mut self) {
+        self.earlier.iter_mut().for_each(|it| it.recount(false));
+    }
+
+    /// Stops counting the present long data, for as long as the tree has them anyway.
+    pub fn waive_data(&mut self) {
+        self.earlier.iter_mut().for_each(|it| it.recount(true));
+    }
+
+    /// Whether waived data count again, because only readers keep them.
+    pub fn has_lapsed_waiver(&self) -> bool {
+        let mut pieces = self.earlier.iter().flat_map(|it| &it.pieces);
+        pieces.any(|piece| matches!(piece, Piece::Data(it) if it.is_waived && it.counted > 0))
+    }
+
+    /// Fills a gap in the tail without a copy. Copies behind much other output, which could not be compared otherwise.
+    pub(super) fn fill(&mut self, gap: Gap) {
+        if self.uncompared() >= LongData::SHORTEST {
+            return gap.copy_into(&mut self.tail);
+        }
+        let Gap { at, data } = gap;
+        let earlier = self.earlier.get_or_insert_default();
+        // The tail keeps its memory, which may be a worker's buffer.
+        earlier.push(Piece::Own(self.tail[..at].to_vec()));
+        self.tail.drain(..at);
+        earlier.push(Piece::Data(Box::new(Data {
+            counted: data.share_of_memory(),
+            data,
+            is_waived: false,
+        })));
     }
 
     /// The last piece.

@@ -266,7 +266,8 @@ pub(super) fn multi_read<W: Watches>(
         let at = caller.output.len();
         MultiHeader::result(shown).encode(caller.output);
         match record(caller, checker, op, reader, view) {
-            Ok(()) => {}
+            Ok(None) => {}
+            Ok(Some(gap)) => gap.copy_into(caller.output),
             Err(Failure(ErrorCode::MarshallingError)) => {
                 return Err(ErrorCode::MarshallingError.into());
             }

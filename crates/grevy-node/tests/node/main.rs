@@ -17,6 +17,7 @@ mod late_learners;
 mod limits;
 mod limits_of_ensembles;
 mod local_sessions;
+mod long_data;
 mod looking_back;
 mod moved;
 mod narrow_links;

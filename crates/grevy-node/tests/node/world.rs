@@ -1,6 +1,7 @@
 //! A single node under test: frames in, frames out; the test controls time and disk.
 
 use grevy_node::audit::Audited;
+use grevy_node::connection::OutputBuffer;
 use grevy_node::missed::{Ask, Search};
 use grevy_node::{
     Action, ClientId, Clients, CloseReason, Connection, Exclusive, Node, NodeConfig, Now, Output,
@@ -423,8 +424,12 @@ impl World {
 
     /// Bytes of the client's output that are shared with others.
     pub fn shared_output(&self, client: ClientId) -> usize {
-        let bytes = self.clients.with(client, |c| c.buffer().shared_len());
-        bytes.expect("a connection")
+        self.with_output(client, |output| output.shared_len())
+    }
+
+    pub fn with_output<R>(&self, client: ClientId, f: impl FnOnce(&mut OutputBuffer) -> R) -> R {
+        let result = self.clients.with(client, |c| f(c.buffer()));
+        result.expect("a connection")
     }
 
     pub fn take_output(&mut self, client: ClientId) -> Vec<u8> {

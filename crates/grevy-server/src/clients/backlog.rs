@@ -8,6 +8,9 @@
 //! Before answers use it up, requests for further long answers wait in line. Long answers therefore
 //! stay within the limit, however late a client is disconnected.
 //!
+//! Long data of znodes are sent from the tree's memory. Their readers share the count, because a write may leave the
+//! old data to them. The count of a client that stops reading is waived until such a write.
+//!
 //! Many clients may send long requests at once, and then wait for the server. They may take up more
 //! than those that do not read. [Long writes](super::uploads) wait in a line of their own.
 //!
@@ -70,6 +73,8 @@ pub struct Backlog {
     line: Mutex<FairLine<(ClientId, usize)>>,
     has_line: AtomicBool,
     line_has_formed: Notify,
+    /// Connections with long data of znodes behind a full socket.
+    to_recount: Mutex<Vec<ClientId>>,
     /// Most bytes that clients may take up while they wait for the server.
     most: usize,
     long_reads: Mutex<Uploads>,
@@ -107,6 +112,7 @@ impl Backlog {
             line: Mutex::default(),
             has_line: AtomicBool::new(false),
             line_has_formed: Notify::new(),
+            to_recount: Mutex::default(),
             most,
             long_reads: Mutex::new(Uploads::within(limit / 8)),
             long_writes: Mutex::new(Uploads::within(limit / 2)),
@@ -191,6 +197,16 @@ impl Backlog {
     /// Tells whoever looks after clients that a connection waits for a pass.
     pub(crate) fn ask_for_care(&self) {
         self.line_has_formed.notify_one();
+    }
+
+    /// Asks for the long data in a connection's output to be counted anew soon.
+    pub(super) fn ask_for_recount(&self, id: ClientId) {
+        self.to_recount.lock().push(id);
+    }
+
+    /// Takes the connections that have asked for a recount.
+    pub(super) fn take_recounts(&self) -> Vec<ClientId> {
+        std::mem::take(&mut self.to_recount.lock())
     }
 
     /// Waits until a connection has joined a line.

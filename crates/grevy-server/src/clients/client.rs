@@ -117,6 +117,8 @@ pub struct Wire {
     pub(super) logins: usize,
     /// Bytes that are reserved for its next answer, which has waited for room.
     room: usize,
+    /// Whether the long data in its output are listed to be counted anew.
+    awaits_recount: bool,
     /// Whether the task has frames to handle and waits for the connection to accept them.
     parked: bool,
     /// Whether the task has received a part of a frame.
@@ -161,6 +163,7 @@ impl Wire {
             upload: None,
             logins: 0,
             room: 0,
+            awaits_recount: false,
             parked: false,
             is_incomplete: false,
             parting: None,

@@ -1,4 +1,5 @@
-//! Wins back memory from the output of clients: the loans of [sockets](super::socket_memory), and [equal output](super::equal_output).
+//! Wins back memory from the output of clients: the loans of [sockets](super::socket_memory), [equal output](super::equal_output),
+//! and outdated data of znodes.
 
 use super::equal_output::EqualOutput;
 use super::shared::Shared;
@@ -26,6 +27,10 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         }
         tokio::time::sleep_until(end).await;
         equal.free_unused();
+        let with_data = backlog.take_recounts().into_iter();
+        for client in with_data.filter_map(|id| clients.get(id)) {
+            client.recount_data();
+        }
         let still_owes = |id: &ClientId| clients.get(*id).is_some_and(|it| it.repay());
         backlog.sockets.collect(shared.clock.time(), still_owes);
     }

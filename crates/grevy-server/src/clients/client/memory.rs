@@ -185,6 +185,10 @@ impl Client {
             true => wire.conn.buffer().memory() + encrypted,
             false => 0,
         };
+        if wire.buffers.is_full && wire.conn.buffer().has_data() && !wire.awaits_recount {
+            wire.awaits_recount = true;
+            self.shared.backlog.ask_for_recount(self.id);
+        }
         let had_output = wire.held.has_output();
         self.hold_output(wire, bytes);
         // Output behind a full socket shrinks by merging, and its new growth is no sign of life.
@@ -225,25 +229,61 @@ impl Client {
         if wire.awaits_merge() && !backlog.has_too_much_output() {
             return;
         }
-        let now = self.shared.clock.time();
+        let mut must_go = self.takes_too_much(wire);
+        // Ending the connection would not free the data that the tree still has.
+        if must_go && wire.conn.buffer().has_data() {
+            wire.conn.buffer().waive_data();
+            self.account(wire);
+            must_go = self.takes_too_much(wire);
+        }
+        if must_go {
+            self.cut_off(wire);
+        }
+    }
+
+    /// Ends the connection at once, and frees its output.
+    fn cut_off(&self, wire: &mut Wire) {
+        let reason = CloseReason::OutputLimit(wire.held.bytes());
+        match wire.has_output() {
+            true => self.tell_closing(&reason),
+            false => self.tell_unfinished(&reason, wire.held.bytes()),
+        }
+        wire.conn.close(reason);
+        *wire.conn.buffer() = OutputBuffer::default();
+        wire.sent = 0;
+        self.hold_output(wire, 0);
+        self.abort();
+    }
+
+    /// Whether the client takes up more than its share, and has long made no progress by its own fault.
+    fn takes_too_much(&self, wire: &mut Wire) -> bool {
+        let (has_output, now) = (wire.has_output(), self.shared.clock.time());
         let is_served_late = || match has_output {
             true => self.would_take_more(wire, now),
             false => {
                 wire.parked || self.awaits_turn.load(Ordering::Relaxed) || self.has_unreceived()
             }
         };
-        let is_too_much = wire.held.is_too_much(backlog, now, is_served_late);
-        if is_too_much && !(has_output && self.look_at_socket(wire)) {
-            let reason = CloseReason::OutputLimit(wire.held.bytes());
-            match has_output {
-                true => self.tell_closing(&reason),
-                false => self.tell_unfinished(&reason, wire.held.bytes()),
-            }
-            wire.conn.close(reason);
-            *wire.conn.buffer() = OutputBuffer::default();
-            wire.sent = 0;
-            self.hold_output(wire, 0);
-            self.abort();
+        wire.held
+            .is_too_much(&self.shared.backlog, now, is_served_late)
+            && !(has_output && self.look_at_socket(wire))
+    }
+
+    /// Counts the long data in the output anew, and ends the connection if that is too much now.
+    pub(in crate::clients) fn recount_data(&self) {
+        let Some(wire) = &mut self.wire.try_lock() else {
+            return self.shared.backlog.ask_for_recount(self.id);
+        };
+        wire.awaits_recount = false;
+        if !wire.conn.buffer().has_data() {
+            return;
+        }
+        wire.conn.buffer().recount_data();
+        self.account(wire);
+        // Others have got the room of waived data, and must not be cut off for these.
+        match self.shared.backlog.has_too_much_output() && wire.conn.buffer().has_lapsed_waiver() {
+            true => self.cut_off(wire),
+            false => self.enforce_share(wire),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Writes output that is in several pieces: events that connections share, or that are behind much other output.
+//! Writes output that is in several pieces: long data of znodes, and events that are shared or behind much other output.
 
 use grevy_node::connection::OutputBuffer;
 use std::io::{self, IoSlice};
