@@ -105,7 +105,9 @@ fn attribute(history: &History, entries: &mut [LoggedTxn]) {
         // If several are equally likely, take the newest connection: the session is probably there.
         let chosen = free.max_by_key(|asked| Likelihood {
             is_named: asked.reply.is_some_and(|reply| names(reply, entry)),
-            fits: fits(asked.operation, &entry.change),
+            // A request that is refused as moved ends its connection without a reply.
+            fits: fits(asked.operation, &entry.change)
+                && !(p09::is_moved(&entry.change) && asked.reply.is_some()),
             is_heard: asked.heard.is_some_and(|heard| heard.number <= proposed),
             is_delivered: asked
                 .heard

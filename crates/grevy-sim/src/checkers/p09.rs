@@ -11,6 +11,11 @@ use grevy_proto::ErrorCode;
 
 /// Checks a transaction against the state before it.
 pub fn check(case: &mut Case<'_>, entry: &LoggedTxn, before: &Model) {
+    if is_moved(&entry.change) && case.history.membership.is_some() {
+        // Only the leader knew on which server the session was.
+        case.counts.check("P9 moved");
+        return;
+    }
     let expected = match case.requests.get(&(entry.session, entry.cxid)) {
         Some(&(number, place)) if entry.cxid != 0 => {
             let conversation = &case.history.connections[number];
@@ -47,11 +52,6 @@ pub fn check(case: &mut Case<'_>, entry: &LoggedTxn, before: &Model) {
             Err(what) => return case.violate("P12", format!("{}: {what}", describe(entry))),
         },
     };
-    if is_moved(&entry.change) && case.history.membership.is_some() {
-        // Only the leader knew on which server the session was.
-        case.counts.check("P9 moved");
-        return;
-    }
     if is_over(&entry.change) {
         case.counts.check("P9 quotas");
     }
@@ -134,8 +134,6 @@ fn internal(entry: &LoggedTxn, before: &Model) -> Result<Change, &'static str> {
         Change::Multi(_) if entry.session == 0 => Ok(entry.change.clone()),
         // The znode was gone or in use when the reaper's request was decided.
         Change::Error(_) if entry.session == 0 => Ok(entry.change.clone()),
-        // The upgrade of a local session came on an old route.
-        change if entry.cxid == 0 && is_moved(change) => Ok(change.clone()),
         _ => Err("no client requested this change"),
     }
 }

@@ -1,7 +1,7 @@
 //! P12: every transaction comes from exactly one request that a client sent, or from a known
 //! internal cause.
 
-use super::{Case, describe};
+use super::{Case, describe, p09};
 use crate::model::txn::Change;
 use std::collections::BTreeSet;
 
@@ -37,6 +37,14 @@ pub fn check(case: &mut Case<'_>) {
             }
             Change::Multi(_)
                 if request == (0, 0) && case.history.restores.contains_key(&entry.zxid) =>
+            {
+                None
+            }
+            // The upgrade of a local session came on an old route.
+            change
+                if entry.cxid == 0
+                    && p09::is_moved(change)
+                    && case.history.homes.contains_key(&entry.session) =>
             {
                 None
             }
