@@ -25,7 +25,7 @@ pub enum Outage {
     Killed,
     /// The process stands still.
     Frozen,
-    /// The process runs, and the network drops its packets in both directions.
+    /// The process runs, and the network drops the packets that it sends. Those to the process may be dropped, too.
     CutOff,
     /// The process runs and answers, and its disk finishes nothing.
     DiskHangs,
@@ -36,11 +36,17 @@ impl Outage {
     pub const ALL: [Self; 4] = [Self::Killed, Self::Frozen, Self::CutOff, Self::DiskHangs];
 }
 
-/// Runs the scene with three or five voters. `outage` hits those that stay away.
+/// Runs the scene with three or five voters, and sometimes an observer. `outage` hits those that stay away.
 pub fn interrupted_elections(seed: u64, outage: Outage) -> Outcome {
     let voters = if seed.is_multiple_of(3) { 5 } else { 3 };
     let mut options = with_init_limit(seed, voters, INIT_TICKS);
     (options.clients, options.think, options.requests) = (2, 100_000, 10_000);
+    // A leader whose disk hangs does not make way for an observer.
+    if let Some(ensemble) = &mut options.ensemble
+        && outage != Outage::DiskHangs
+    {
+        (ensemble.observers, ensemble.masters) = (usize::from(seed % 5 > 1), seed % 5 > 2);
+    }
     play(options, |world| {
         world.run_for(Duration::from_secs(1));
         // Some servers miss writes and elections, and return only when the others have begun without them.
@@ -72,7 +78,7 @@ pub fn interrupted_elections(seed: u64, outage: Outage) -> Outcome {
         world.heal();
         // Real servers keep dialling each other's election ports.
         for from in away {
-            let others = (0..voters).filter(|to| *to != from);
+            let others = (0..world.servers.len()).filter(|to| *to != from);
             others.for_each(|to| election::dial(&mut world.ctx, from, to));
         }
         if matches!(outage, Outage::Frozen | Outage::DiskHangs) {
@@ -84,10 +90,16 @@ pub fn interrupted_elections(seed: u64, outage: Outage) -> Outcome {
     })
 }
 
-/// Lets a server fail that is not `spared`, mostly one that leads or is about to. Returns the server.
+/// Lets a voter fail that is not `spared`, mostly one that leads or is about to. Returns the server.
 fn strike(world: &mut World, spared: &[usize], outage: Outage, time: Duration) -> usize {
     let count = world.servers.len();
-    let others: Vec<usize> = (0..count).filter(|at| !spared.contains(at)).collect();
+    let voters = world
+        .ctx
+        .options
+        .ensemble
+        .as_ref()
+        .map_or(count, |it| it.voters);
+    let others: Vec<usize> = (0..voters).filter(|at| !spared.contains(at)).collect();
     let leads = |at: &usize| {
         let part = world.servers[*at].node().map(|node| node.peer().part());
         matches!(part, Some(Part::PreparingToLead | Part::Leading { .. }))
@@ -102,7 +114,14 @@ fn strike(world: &mut World, spared: &[usize], outage: Outage, time: Duration) -
         Outage::Killed => kill(world, at),
         Outage::Frozen => server.pause(ctx, micros),
         Outage::DiskHangs => server.starved = Some((Threads::Storage, ctx.schedule.now() + time)),
-        Outage::CutOff => partition::begin(ctx, Block::around(at, count), micros),
+        Outage::CutOff => {
+            let mut block = Block::around(at, count);
+            if world.random.one_in(2) {
+                block.quorum.retain(|(from, _)| *from == at);
+                block.election.clone_from(&block.quorum);
+            }
+            partition::begin(ctx, block, micros);
+        }
     }
     at
 }
