@@ -89,6 +89,29 @@ fn a_write_or_upgrade_of_a_local_session_on_the_old_route_takes_no_effect() {
 }
 
 #[test]
+fn an_upgrade_on_the_new_route_does_not_reopen_the_old_one() {
+    let mut cluster = started(with_local_sessions);
+    let leader = cluster.leader().unwrap();
+    let (client, session) = open(&mut cluster, OBSERVER);
+    strand(&mut cluster, client, 0);
+    change_master(&mut cluster);
+    let client = resume(&mut cluster, OBSERVER, session);
+    cluster.request(
+        OBSERVER,
+        client,
+        OpCode::Create,
+        &create_record("/new", EPHEMERAL),
+    );
+    cluster.run_within("the upgrade", TICK, |c| {
+        c.node(leader).clock().knows(session)
+    });
+    cluster.held_up = [(master(&cluster), leader), (OBSERVER, leader)].into();
+    cluster.finish_all();
+    release(&mut cluster);
+    assert!(cluster.exists(leader, "/new") && !cluster.exists(leader, "/late"));
+}
+
+#[test]
 fn an_idle_local_session_goes_on_writing_through_each_new_master() {
     let mut cluster = started(with_local_sessions);
     let (client, _) = open(&mut cluster, OBSERVER);
