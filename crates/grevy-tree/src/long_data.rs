@@ -20,7 +20,7 @@ struct SharedString {
 
 impl LongData {
     /// Fewest bytes of long data. Shorter data are quicker to copy.
-    pub const SHORTEST: usize = 16 << 10;
+    pub const SHORTEST: usize = 32 << 10;
 
     /// The data.
     pub fn bytes(&self) -> &[u8] {
