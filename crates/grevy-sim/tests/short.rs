@@ -86,7 +86,7 @@ fn upgraded_sessions_and_relayed_histories_hold() {
         });
         Options { ensemble, ..drawn }
     };
-    let total = worlds_hold(draw, 10);
+    let total = worlds_hold(draw, 18);
     for what in [
         "local sessions",
         "local sessions resumed",
