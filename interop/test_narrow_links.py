@@ -55,6 +55,23 @@ def server(new_server):
     return server
 
 
+def test_an_event_behind_a_download_leaves_the_session_its_whole_timeout(server):
+    with connected(server.port) as other, connected(server.port, timeout=8000) as slow:
+        slow.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 << 10)
+        slow.ok(Op.CREATE, records.create("/lock", flags=EPHEMERAL))
+        slow.send(Op.GET_DATA, records.path_and_watch("/value", True))
+        left = int.from_bytes(slow.sock.recv(4), "big")
+        other.ok(Op.SET_DATA, records.set_data("/value"))
+        with connected(server.port, timeout=9000) as yardstick:
+            yardstick.ok(Op.CREATE, records.create("/yardstick", flags=EPHEMERAL))
+        while left and (piece := slow.sock.recv(min(left, 16 << 10))):
+            left -= len(piece)
+            # Sets the rate.
+            time.sleep(0.1)
+        wait_until(lambda: lacks(other, "/yardstick"), "a timeout has passed since the request")
+        assert not lacks(other, "/lock")
+
+
 def test_a_session_without_pings_lasts_as_long_as_its_download_goes_on(server):
     with connected(server.port) as other, connected(server.port, timeout=2000) as slow:
         slow.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 << 10)

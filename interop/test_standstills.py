@@ -46,7 +46,8 @@ def test_a_server_that_keeps_pausing_ends_only_the_dead_session(new_server):
         assert re.findall(f"{EXPIRED} at (\\S+)", server.log_tail()) == [address_of(dead)]
 
 
-def test_an_unread_ping_does_not_double_the_timeout_of_a_frozen_client(new_server):
+@pytest.mark.parametrize("is_killed", [False, True], ids=["frozen", "killed later"])
+def test_an_unread_ping_does_not_double_the_timeout_of_a_frozen_client(new_server, is_killed):
     server = new_server(kind="grevy", config={"tickTime": "500"}).start()
     with Wire(server.port) as hung, Wire(server.port) as yardstick:
         hung.connect(timeout=6000)
@@ -56,9 +57,14 @@ def test_an_unread_ping_does_not_double_the_timeout_of_a_frozen_client(new_serve
         # Nothing tells when the server has stopped reading.
         time.sleep(0.5)
         hung.send(Op.PING, xid=records.Xid.PING)
-        yardstick.connect(timeout=10_000)
+        yardstick.connect(timeout=9000)
+        address = address_of(hung)
+        if is_killed:
+            # Lets most of the timeout pass.
+            time.sleep(4.5)
+            hung.sock.close()
         first = wait_until(lambda: re.search(f"{EXPIRED} at (\\S+) for", server.log_tail()), "a session ends")
-        assert first[1] == address_of(hung)
+        assert first[1] == address
 
 
 @pytest.mark.parametrize("is_local", [False, True])

@@ -20,7 +20,9 @@ pub(super) struct Download {
     /// Bytes that the socket has yet to take. Negative if the socket has taken so many later bytes.
     left: i64,
     /// The time at which the socket last took a part of the answer.
-    pub moved: Time,
+    moved: Time,
+    /// The last time at which a part is known to have reached the client.
+    pub delivered: Time,
 }
 
 impl Download {
@@ -32,7 +34,7 @@ impl Download {
                 len: u32::try_from(answers).unwrap_or(u32::MAX),
                 began: now(),
                 left: unsent as i64,
-                moved: self.moved,
+                ..*self
             };
         }
     }
@@ -49,6 +51,11 @@ impl Download {
     /// Whether an answer of so many bytes is likely to leave quickly. A far shorter one may only have fitted into the socket.
     pub fn is_quick_for(&self, bytes: usize) -> bool {
         self.left <= 0 && self.moved - self.began <= QUICK && bytes / 4 <= self.len as usize
+    }
+
+    /// The last time at which the answer showed that the client is alive.
+    pub fn last_sign(&self) -> Time {
+        self.moved.max(self.delivered)
     }
 
     /// Whether nothing behind the answer has reached the client. `in_socket` returns the bytes that are not acknowledged.

@@ -5,7 +5,7 @@
 //! A client may also be silent because a [long answer](super::download) is still arriving.
 
 use super::{Client, Wire};
-use crate::clients::unsent::{has_window, since_arrival, since_delivery, unsent};
+use crate::clients::unsent::{since_arrival, since_delivery, unsent};
 use grevy_node::Time;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -37,34 +37,41 @@ impl Client {
         };
         let (before, unreceived_before) = wire.unreceived;
         let mut heard = self.last_bytes(&wire).max(before);
-        if unreceived > 0 && (heard > before || unreceived > unreceived_before) {
-            let arrived = self.arrival_unless_served(&mut wire);
-            heard = heard.max(arrived.unwrap_or_else(|| self.shared.clock.time()));
+        let is_new = unreceived > 0 && (heard > before || unreceived > unreceived_before);
+        if is_new || unreceived >= CLOGGED {
+            heard = heard.max(self.alive_behind_unreceived(&mut wire, is_new));
         }
-        if unreceived >= CLOGGED {
-            heard = heard.max(self.alive_without_pings(&mut wire));
-        }
-        heard = heard.max(self.alive_by_download(&wire).unwrap_or(wire.download.moved));
+        self.note_download(&mut wire);
+        heard = heard.max(wire.download.last_sign());
         wire.unreceived = (heard, unreceived);
         heard
     }
 
-    /// The last time at which the client took a part of a long answer. Events prove nothing:
-    /// the system of a frozen client takes them for a long time.
-    fn alive_by_download(&self, wire: &Wire) -> Option<Time> {
-        if !wire.download.is_last_delivered(|| unsent(&self.socket)) {
-            return None;
+    /// Notes when the client last took a part of a long answer. The system tells that only until later bytes are delivered.
+    /// Events prove nothing: the system of a frozen client takes them for a long time.
+    pub(super) fn note_download(&self, wire: &mut Wire) {
+        if wire.download.is_last_delivered(|| unsent(&self.socket))
+            && let Some(time) = since_delivery(&self.socket).and_then(|ago| self.time_before(ago))
+        {
+            wire.download.delivered = time;
         }
-        self.time_before(since_delivery(&self.socket)?)
     }
 
-    /// The time at which the last bytes came from a client that takes no output. Bytes of other clients wait for the server,
-    /// and count as new when they are found.
-    fn arrival_unless_served(&self, wire: &mut Wire) -> Option<Time> {
-        if !wire.has_output() || self.takes_more() || has_window(&self.socket) {
-            return None;
+    /// The last time at which a client counted as alive whose bytes wait in the socket. That is now if the server is to blame.
+    /// If the client takes no output, only traffic counts. `is_new`: some of the bytes have come since the last look.
+    fn alive_behind_unreceived(&self, wire: &mut Wire, is_new: bool) -> Time {
+        let now = self.shared.clock.time();
+        if !wire.has_output() || !wire.buffers.is_full || self.takes_more() {
+            return now;
         }
-        // A slow reader's window is mostly closed, too.
+        self.last_traffic().unwrap_or(match is_new {
+            true => now,
+            false => wire.held.last_progress(),
+        })
+    }
+
+    /// The time at which data last came from the client, or reached it. `None` if the system does not tell.
+    fn last_traffic(&self) -> Option<Time> {
         let ago = since_arrival(&self.socket)?.min(since_delivery(&self.socket)?);
         self.time_before(ago.saturating_sub(COARSE))
     }
@@ -72,14 +79,5 @@ impl Client {
     fn time_before(&self, ago: Duration) -> Option<Time> {
         let ago = u64::try_from(ago.as_micros()).ok()?;
         self.shared.clock.time().0.checked_sub(ago).map(Time)
-    }
-
-    /// The last time at which a client with a full socket counted as alive.
-    fn alive_without_pings(&self, wire: &mut Wire) -> Time {
-        if !wire.has_output() || self.takes_more() {
-            return self.shared.clock.time();
-        }
-        self.look_at_socket(wire);
-        wire.held.last_progress()
     }
 }

@@ -307,11 +307,12 @@ impl Client {
         true
     }
 
-    /// Gives back the room that the socket no longer needs. Returns whether a loan may remain.
+    /// Gives back the room that the socket no longer needs, and notes the progress of a download. Returns whether a loan may remain.
     pub(in crate::clients) fn repay(&self) -> bool {
         let Some(mut wire) = self.wire.try_lock() else {
             return true;
         };
+        self.note_download(&mut wire);
         wire.buffers
             .repay(&self.shared.backlog.sockets, &self.socket)
     }
@@ -372,11 +373,11 @@ impl Client {
         unsent(&self.socket).is_some_and(|bytes| wire.held.unsent(bytes, self.shared.clock.time()))
     }
 
-    /// Whether the socket has room for more output.
+    /// Whether the socket has room for more output. A connection that was reset has none.
     pub(super) fn takes_more(&self) -> bool {
         let mut socket = [PollFd::new(&self.socket, PollFlags::OUT)];
         let polled = rustix::event::poll(&mut socket, Some(&Timespec::default()));
-        polled.is_ok() && socket[0].revents().contains(PollFlags::OUT)
+        polled.is_ok() && socket[0].revents() == PollFlags::OUT
     }
 
     /// Whether the client has sent something that the server has not received and counted yet.
