@@ -224,14 +224,16 @@ impl Node {
         }
     }
 
-    /// Ends all local sessions that no open connection serves.
-    pub(crate) fn end_unconnected_local(&mut self, clients: &impl Clients) {
+    /// Ends all local sessions that no open connection serves. Returns their number.
+    pub(crate) fn end_unconnected_local(&mut self, clients: &impl Clients) -> usize {
+        let before = self.local.clock.len();
         let is_open = |client| clients.with(client, |c| c.closing().is_none()) == Some(true);
         for (session, _) in self.local.clock.timeouts().collect::<Vec<_>>() {
             if !self.local.clock.client(session).is_some_and(is_open) {
                 self.end_local(session);
             }
         }
+        before - self.local.clock.len()
     }
 
     pub(crate) fn end_local(&mut self, session: SessionId) {

@@ -107,7 +107,13 @@ impl Node {
             && old_master != master
             && !self.peer.confirms_syncs()
         {
-            self.end_unconnected_local(clients);
+            let ended = self.end_unconnected_local(clients);
+            if ended > 0 {
+                self.note(alloc::format!(
+                    "this observer has another master, so its local sessions without a connection have ended ({ended}); \
+                     their clients must open new ones"
+                ));
+            }
         }
     }
 

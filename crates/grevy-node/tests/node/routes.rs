@@ -132,6 +132,7 @@ fn under_a_java_leader_the_local_session_with_a_lost_write_ends_and_the_idle_one
     change_master(&mut cluster);
     let client = resume(&mut cluster, OBSERVER, session);
     assert!(cluster.closing(OBSERVER, client).is_some());
+    assert!(cluster.notes().concat().contains("have ended (1)"));
     assert!(writes(&mut cluster, OBSERVER, idle, "/a"));
 }
 
