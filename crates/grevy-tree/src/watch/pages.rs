@@ -15,7 +15,7 @@ use core::ops::Range;
 const PAGE: usize = 2048;
 /// Least room for the paths of a page, in bytes.
 const TEXT: usize = 32 * PAGE;
-/// Bytes of removed paths that a page may keep, besides as many as its present paths have.
+/// Bytes of removed paths that a page may keep, besides half as many as its present paths have.
 const SLACK: usize = TEXT / 2;
 
 /// The number of a watched path.
@@ -77,10 +77,10 @@ impl Page {
         Some(word * 64 + self.used[word].trailing_ones() as usize)
     }
 
-    /// Leaves the removed paths out of the text, if they are most of it.
+    /// Leaves the removed paths out of the text, if they are more than a third of it.
     fn tidy(&mut self) {
         let needed = self.text.len() - self.waste;
-        if self.waste <= needed + SLACK {
+        if self.waste <= needed / 2 + SLACK {
             return;
         }
         let mut text = String::with_capacity(needed.max(TEXT));
