@@ -140,6 +140,10 @@ impl Node {
         if !serves && !self.owes_snapshot() {
             return;
         }
+        if let Some(bytes) = self.past_lists {
+            // The shell may have replaced the tree.
+            access.tree().limit_past_lists(bytes);
+        }
         let (config, pool) = (self.config.clone(), self.shared_events.clone());
         let collector = Collector::new(clients, &config, &pool);
         let goes_on = self.apply_queue(now, &mut collector.guard(access), watches, &collector);

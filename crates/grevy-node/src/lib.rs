@@ -34,6 +34,7 @@ mod java_requests;
 mod link_delay;
 mod links;
 mod local_sessions;
+mod memory;
 pub mod missed;
 pub mod noted;
 mod outcome;

@@ -152,6 +152,8 @@ pub struct Node {
     pub(crate) slow_watchers: SlowWatchers,
     /// The events that several connections still have to send.
     pub(crate) shared_events: Pool,
+    /// Most bytes of past access control lists; `None` leaves that to the tree.
+    pub(crate) past_lists: Option<usize>,
     /// Syncs of this learner that the leader has answered, each with the zxid committed by then.
     pub(crate) answered_syncs: VecDeque<(Zxid, SyncOf)>,
     /// Clients that resume a session at this learner.
@@ -301,6 +303,7 @@ impl Node {
             link_delay: LinkDelay::default(),
             slow_watchers: SlowWatchers::default(),
             shared_events: Pool::default(),
+            past_lists: None,
             answered_syncs: VecDeque::new(),
             resuming: BTreeMap::new(),
             revalidations: Revalidations::default(),

@@ -26,9 +26,7 @@ use grevy_zab::{LinkId, Part};
 const WINDOW: u64 = 128 << 20;
 /// A follower also lags if its disk lacks this many bytes of committed transactions.
 const UNSYNCED: u64 = 24 << 20;
-/// Any voter lags if its disk lacks this many bytes, also the leader. With twice as many, the voter leaves the ensemble.
-const CRITICAL: u64 = 128 << 20;
-/// Nobody waits for such a voter if it lacks an older transaction.
+/// Nobody waits for a voter that is close to leaving if it lacks an older transaction.
 const LAST_CHANCE: Duration = Duration::from_secs(10);
 /// Cost of the transactions between two marks.
 const STEP: u64 = WINDOW / 32;
@@ -186,10 +184,10 @@ impl Pace {
             .map_or(0, |mark| self.total - mark.total)
     }
 
-    /// Whether a voter whose disk has all up to `synced` is close to leaving the ensemble.
-    fn is_critical(&self, synced: Zxid) -> bool {
+    /// Whether a voter whose disk has all up to `synced` is close to leaving the ensemble, which happens at `most_lag` bytes.
+    fn is_critical(&self, synced: Zxid, most_lag: usize) -> bool {
         self.first_lacking(synced)
-            .is_some_and(|mark| self.bytes - mark.bytes >= CRITICAL)
+            .is_some_and(|mark| self.bytes - mark.bytes >= most_lag as u64 / 2)
     }
 }
 
@@ -298,7 +296,8 @@ impl Node {
     fn lagging(&mut self, now: Time) -> Option<ServerId> {
         self.pace.forget_old(now);
         let (pace, me) = (&self.pace, self.config.server_id);
-        let is_own_disk = |(server, synced)| server == me && pace.is_critical(synced);
+        let most_lag = self.peer.most_lag();
+        let is_own_disk = |(server, synced)| server == me && pace.is_critical(synced, most_lag);
         if self.peer.leads() && self.peer.acked().any(is_own_disk) {
             return Some(me);
         }
@@ -309,7 +308,7 @@ impl Node {
         let lagging = learners.find(|it| {
             pace.waits_for(now, it.link, it.acked)
                 || pace.waits_for_java(now, it.link)
-                || !it.observer && pace.is_critical(it.acked)
+                || !it.observer && pace.is_critical(it.acked, most_lag)
         });
         lagging?.server
     }

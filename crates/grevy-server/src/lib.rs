@@ -2,6 +2,7 @@
 
 pub mod admin;
 pub mod audit;
+pub mod budget;
 pub mod certificates;
 pub mod clients;
 pub mod clock;

@@ -2,6 +2,7 @@
 //! admin server, which tell of the whole server, get them all.
 
 use crate::audit::AuditLog;
+use crate::budget::Budget;
 use crate::clients::address::ClientPort;
 use crate::clients::backlog::Backlog;
 use crate::clients::deadlines::Deadlines;
@@ -104,10 +105,13 @@ impl Parts {
             clock,
             metrics.clone(),
         ));
+        let (budget, mut node) = (Budget::default(), given.node);
+        node.limit_lag(budget.lag(), budget.lag_behind_snapshot());
+        node.limit_past_lists(budget.past_lists());
         let driver = Arc::new(Driver::new(
             metrics,
             load.clone(),
-            given.node,
+            node,
             given.node_config,
             clock,
             given.tree,

@@ -274,6 +274,8 @@ impl Server {
         tasks.spawn(progress::run(self.parts.clone()));
         tasks.spawn(driver.clone().watch_for_stalls());
         tasks.spawn(crate::clients::upkeep::run(serving.clone()));
+        let events = driver.look_at_node(|node| node.gauge_of_shared_events());
+        tasks.spawn(crate::clients::bound::enforce(serving.clone(), events));
         tasks.spawn(timer::run(driver.clone()));
         tasks.spawn(timer::enforce_deadlines(driver.clone(), serving.clone()));
         if !driver.is_alone() {

@@ -65,7 +65,7 @@ pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
     driver.pulse.beat(shared.clock.time());
     let mut watch_limit = WatchLimit::new(process::memory_limit());
     loop {
-        match shared.backlog.needs_care() {
+        match shared.backlog.needs_care() || watch_limit.is_near(&shared) {
             true => tokio::time::sleep(BEAT / 10).await,
             false => drop(tokio::time::timeout(BEAT, shared.backlog.line_forms()).await),
         }

@@ -17,7 +17,7 @@ use grevy_proto::txn::Txn;
 
 /// Most changes to note. Each takes 40 bytes.
 const NOTES: usize = 1 << 16;
-/// Most bytes of noted lists. Lists of deleted znodes would be gone without the notes.
+/// Most bytes of noted lists, by default. Lists of deleted znodes would be gone without the notes.
 const LIST_BYTES: usize = 64 << 20;
 
 /// Notes about past changes of a [`Tree`](crate::Tree).
@@ -29,8 +29,9 @@ pub struct Hindsight {
     /// Notes in the order of the changes.
     notes: VecDeque<Note>,
     most: usize,
-    /// Bytes of the lists in the notes.
+    /// Bytes of the lists in the notes, and their limit.
     list_bytes: usize,
+    pub(crate) most_list_bytes: usize,
 }
 
 /// A change that not everybody could hear of.
@@ -51,6 +52,7 @@ impl Hindsight {
             notes: VecDeque::new(),
             most: NOTES,
             list_bytes: 0,
+            most_list_bytes: LIST_BYTES,
         }
     }
 
@@ -91,7 +93,7 @@ impl Hindsight {
             return;
         }
         let list_bytes = self.added_by(list) + self.added_by(parent_list);
-        while (self.notes.len() >= self.most || self.list_bytes + list_bytes > LIST_BYTES)
+        while (self.notes.len() >= self.most || self.list_bytes + list_bytes > self.most_list_bytes)
             && let Some(oldest) = self.drop_oldest()
         {
             self.since = self.since.max(oldest);

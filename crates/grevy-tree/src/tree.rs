@@ -141,6 +141,11 @@ impl Tree {
         &self.hindsight
     }
 
+    /// Limits the bytes of access control lists in these notes, from the next note on.
+    pub fn limit_past_lists(&mut self, bytes: usize) {
+        self.hindsight.most_list_bytes = bytes;
+    }
+
     /// The tree's digest; 0 if digests are off.
     pub fn digest(&self) -> i64 {
         self.digest

@@ -45,6 +45,10 @@ pub(crate) struct Common {
     pub me: ServerId,
     pub timing: Timing,
     pub limits: Limits,
+    /// Most bytes of committed transactions that may wait for the disk.
+    pub most_lag: usize,
+    /// Most bytes of transactions that are kept for learners which wait for this server's files.
+    pub most_kept: usize,
     /// State of the random numbers.
     pub random: u64,
     pub members: Memberships,

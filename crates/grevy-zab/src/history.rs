@@ -51,6 +51,8 @@ pub struct History {
     committed_bytes: usize,
     /// Most committed entries to keep (`commitLogCount`).
     limit: usize,
+    /// Most bytes of these.
+    most_bytes: usize,
     /// Entries after this one must be kept.
     pin: Option<Zxid>,
 }
@@ -65,6 +67,7 @@ impl History {
             committed: last,
             committed_bytes: 0,
             limit,
+            most_bytes: MAX_HISTORY_BYTES,
             pin: None,
         }
     }
@@ -122,6 +125,12 @@ impl History {
         self.trim();
     }
 
+    /// Keeps at most so many bytes of committed entries from now on.
+    pub(crate) fn limit_bytes(&mut self, bytes: usize) {
+        self.most_bytes = bytes;
+        self.trim();
+    }
+
     /// Whether a pin keeps more than so many bytes of committed entries.
     pub(crate) fn is_pinned_beyond(&self, bytes: usize) -> bool {
         self.pin.is_some() && self.committed_bytes > bytes
@@ -130,7 +139,7 @@ impl History {
     fn trim(&mut self) {
         // The newest committed one stays, however long it is: learners may have to hear of it.
         while self.committed_entries > self.limit
-            || (self.committed_bytes > MAX_HISTORY_BYTES && self.committed_entries > 1)
+            || (self.committed_bytes > self.most_bytes && self.committed_entries > 1)
         {
             let Some(first) = self.entries.front() else {
                 return;
@@ -195,14 +204,17 @@ impl History {
             }
         }
         if self.base > to {
-            *self = Self::new(to, self.limit);
+            self.restart(to);
         }
         self.committed = self.committed.min(to);
     }
 
     /// Starts again behind a snapshot of the state at `zxid`.
     pub fn restart(&mut self, zxid: Zxid) {
-        *self = Self::new(zxid, self.limit);
+        *self = Self {
+            most_bytes: self.most_bytes,
+            ..Self::new(zxid, self.limit)
+        };
     }
 
     /// Most committed transactions to keep.

@@ -25,7 +25,7 @@ pub use election::{ElectionConfig, Vote, VoterStatus};
 pub use history::{LogEntry, MAX_HISTORY_BYTES};
 pub use leader::ProposeError;
 pub use learner::who_heals;
-pub use limits::Limits;
+pub use limits::{Limits, MOST_LAG};
 pub use membership::{EnsembleMembers, MembershipError, Memberships, Quorum};
 pub use output::{LinkId, Output, Part};
 pub use past::{Lost, NoVoters, Origin, Voters, Written};

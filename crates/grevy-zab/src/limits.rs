@@ -2,6 +2,9 @@
 
 use core::time::Duration;
 
+/// Most bytes of committed transactions that may wait for a server or a disk, unless [memory is small](crate::Peer::limit_lag).
+pub const MOST_LAG: usize = 256 << 20;
+
 /// Optional limits: off, or at ZooKeeper's defaults, unless set. The names given are those of
 /// ZooKeeper's settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

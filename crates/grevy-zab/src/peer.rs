@@ -236,6 +236,8 @@ impl Peer {
                 me: config.id,
                 timing: config.timing,
                 limits: config.limits,
+                most_lag: crate::MOST_LAG,
+                most_kept: 4 * crate::MOST_LAG,
                 random: config.limits.seed | 1,
                 members,
                 epochs,

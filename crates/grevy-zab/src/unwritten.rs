@@ -8,8 +8,6 @@ use alloc::collections::VecDeque;
 use alloc::format;
 use grevy_proto::Zxid;
 
-/// Most growth of the committed transactions that wait for the disk, in bytes. As many may wait for a connection.
-const LIMIT: u64 = 256 << 20;
 /// Least bytes between two marks.
 const STEP: u64 = 1 << 20;
 
@@ -50,11 +48,11 @@ impl Unwritten {
         };
         let least = self.least.map_or(waiting, |least| least.min(waiting));
         self.least = Some(least);
-        match waiting - least <= LIMIT {
+        match waiting - least <= common.most_lag as u64 {
             true => Ok(()),
             false => Err(RoleEnded(format!(
                 "more than {} MiB of transactions wait for this server's disk; check the disk of the log",
-                LIMIT >> 20
+                common.most_lag >> 20
             ))),
         }
     }

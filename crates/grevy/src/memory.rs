@@ -25,7 +25,7 @@ use musl as library;
 pub fn return_when_unused() {
     avoid_huge_pages();
     library::return_when_free();
-    allocator::keep_spares();
+    allocator::keep_spares(grevy_server::budget::Budget::default().spares());
 }
 
 /// Has the system hand out no huge pages. They hold on to free memory: with them, 1,000 clients that did not read

@@ -39,7 +39,9 @@ Examples:
   grevy server --check zoo.cfg          would a server start? Exit code 0 if so
 
 Logs go to standard error. GREVY_LOG sets the log level (error, warn, info, debug, trace), and
-GREVY_LOG_FORMAT=json makes each line a JSON object.")]
+GREVY_LOG_FORMAT=json makes each line a JSON object.
+
+GREVY_MEMORY=2G makes the server plan with less memory than its machine or container has.")]
 pub struct Arguments {
     /// Print each warning and refusal of a start, without starting. Reads the data and changes no
     /// file.
@@ -81,9 +83,9 @@ pub fn run(arguments: &Arguments) -> ExitCode {
         return check::run(load(arguments));
     }
     let start = Instant::now();
-    memory::return_when_unused();
     outlive_size_limit();
     start_logging();
+    memory::return_when_unused();
     let supervisor = Supervisor::find();
     let loaded = match load(arguments) {
         Ok(loaded) => loaded,

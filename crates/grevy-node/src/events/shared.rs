@@ -15,7 +15,11 @@ pub(crate) struct Pool(Arc<AtomicUsize>);
 impl Pool {
     /// Whether further events may be shared.
     pub(super) fn has_room(&self) -> bool {
-        self.0.load(Ordering::Relaxed) < LIMIT
+        self.bytes() < LIMIT
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.0.load(Ordering::Relaxed)
     }
 
     /// Stores frames until the last connection has sent them.

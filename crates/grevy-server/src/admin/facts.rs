@@ -382,7 +382,11 @@ pub(super) fn watches(parts: &Parts, _: &Query) -> Facts {
 }
 
 pub(super) fn watches_by_path(parts: &Parts, _: &Query) -> Facts {
-    let paths: Facts = watches::by_path(parts)
+    let paths = match watches::by_path_if_room(parts) {
+        Ok(paths) => paths,
+        Err(refusal) => return only("error", refusal.to_string()),
+    };
+    let paths: Facts = paths
         .into_iter()
         .map(|(path, sessions)| {
             let sessions: Vec<i64> = sessions.iter().map(|session| session.0).collect();

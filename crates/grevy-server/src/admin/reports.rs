@@ -5,6 +5,7 @@
 
 use super::body::CHUNK;
 use super::reply::{self, Facts};
+use crate::budget::Budget;
 use axum::http::StatusCode;
 use axum::response::Response;
 use bytes::Bytes;
@@ -18,8 +19,6 @@ use std::time::Duration;
 use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-/// Bytes of unsent reports from which on no further one is made.
-const ROOM: usize = 32 << 20;
 /// Longest wait for room. A waiting request keeps one of the port's few connections.
 const PATIENCE: Duration = Duration::from_secs(5);
 
@@ -64,7 +63,7 @@ impl Default for Reports {
     fn default() -> Self {
         Self {
             turn: Arc::new(Mutex::new(Instant::now())),
-            room: Arc::new(Semaphore::new(ROOM)),
+            room: Arc::new(Semaphore::new(Budget::default().reports())),
             maker: OnceLock::new(),
         }
     }
@@ -135,7 +134,10 @@ mod tests {
     use super::*;
 
     fn long() -> Facts {
-        Facts::from_iter([("text".to_owned(), "x".repeat(ROOM / 2).into())])
+        Facts::from_iter([(
+            "text".to_owned(),
+            "x".repeat(Budget::default().reports() / 2).into(),
+        )])
     }
 
     #[tokio::test(start_paused = true)]
@@ -154,7 +156,9 @@ mod tests {
     async fn a_long_wait_for_the_turn_leaves_the_last_reader_its_time() {
         let reports = Reports::default();
         let mut turn = reports.take_turn().await.expect("there is room");
-        let room = reports.room.try_acquire_many(ROOM as u32);
+        let room = reports
+            .room
+            .try_acquire_many(Budget::default().reports() as u32);
         let earlier = async {
             tokio::time::sleep(PATIENCE * 2).await;
             *turn = Instant::now();

@@ -17,24 +17,19 @@
 //! A busy network loses packets, and TCP then rests for seconds. Its clients get more time, as long as
 //! the limit holds.
 
+use super::bound::Bound;
 use super::fair_line::FairLine;
 use super::logins::Logins;
 use super::received::Received;
 use super::socket_memory::SocketMemory;
 use super::uploads::{Kind, Uploads};
+use crate::budget::Budget;
 use grevy_node::{ClientId, Time};
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// Most bytes for all clients together, from 512 MiB of memory on. The process can take half as much again: when many
-/// buffers double together, those they leave are free but not yet returned.
-const LIMIT: usize = 128 << 20;
-/// Replaces [`LIMIT`] on the smallest machines.
-const LEAST: usize = LIMIT / 8;
-/// Most bytes that clients may take up while they wait for the server, on machines with much memory.
-const MOST: usize = 4 * LIMIT;
 /// While memory is short, a client gets no more answers once this many bytes wait for it. Answers
 /// that are shorter together never wait in line.
 pub const LARGE_OUTPUT: usize = 64 << 10;
@@ -45,7 +40,7 @@ const LAST: usize = 1 << 20;
 /// Fewer bytes than this are not counted: most connections hold them only for a moment.
 const SMALL: usize = 16 << 10;
 /// Time without progress after which a client counts as not reading.
-const PATIENCE: Duration = Duration::from_secs(1);
+pub(super) const PATIENCE: Duration = Duration::from_secs(1);
 /// Time without progress after which a client counts as not reading while others wait in line. TCP
 /// needs 200 ms to send a lost packet again.
 pub(super) const SHORT_PATIENCE: Duration = Duration::from_millis(300);
@@ -61,6 +56,8 @@ pub(super) const STEP: u32 = 32 << 10;
 pub struct Backlog {
     /// Most bytes for all clients together.
     limit: usize,
+    /// The part of the limit that the [bound](super::bound) leaves at present.
+    room: AtomicUsize,
     bytes: AtomicUsize,
     /// Bytes of output, and of answers that are still to be made.
     output: AtomicUsize,
@@ -85,6 +82,8 @@ pub struct Backlog {
     pub(super) logins: Logins,
     /// The memory that the system keeps for their sockets.
     pub(crate) sockets: SocketMemory,
+    /// The sum of all this and of the watches.
+    pub(crate) bound: Bound,
 }
 
 impl Default for Backlog {
@@ -96,14 +95,11 @@ impl Default for Backlog {
 impl Backlog {
     /// Returns an empty one, for a server that may use so many bytes of memory; 0 if that is unknown.
     pub fn new(memory: u64) -> Self {
-        let memory = usize::try_from(memory).unwrap_or(usize::MAX);
-        let limit = match memory {
-            0 => LIMIT,
-            _ => (memory / 4).clamp(LEAST, LIMIT),
-        };
-        let most = (memory / 8).clamp(limit, MOST);
+        let budget = Budget::of(memory);
+        let (limit, most) = (budget.output(), budget.waiting());
         Self {
             limit,
+            room: AtomicUsize::new(limit),
             bytes: AtomicUsize::new(0),
             output: AtomicUsize::new(0),
             with_output: AtomicUsize::new(0),
@@ -119,13 +115,25 @@ impl Backlog {
             // Together with the passes, this stays below the amount from which on waiting clients are disconnected.
             received: Received::within((most / 4).min(limit / 4 * 3)),
             logins: Logins::within(most / 4),
-            sockets: SocketMemory::new(memory),
+            sockets: SocketMemory::within(budget.socket_loans()),
+            bound: Bound::default(),
         }
+    }
+
+    /// Notes how many bytes the other uses leave. With few, long answers wait sooner. A quarter of the room always stays.
+    pub(super) fn fit_into(&self, bytes: usize) {
+        // Buffers that grow take half as much again.
+        let room = (bytes / 3 * 2).clamp(self.limit / 4, self.limit);
+        self.room.store(room, Ordering::Relaxed);
+    }
+
+    fn room(&self) -> usize {
+        self.room.load(Ordering::Relaxed)
     }
 
     /// The number of bytes beyond which memory counts as short.
     fn short(&self) -> usize {
-        self.limit / 2
+        self.room() / 2
     }
 
     /// Whether memory is short, so that clients that do not read must go.
@@ -182,7 +190,7 @@ impl Backlog {
 
     /// Whether an answer of so many bytes fits into the room beyond the line's, which is kept for quick clients.
     pub(super) fn has_reserve_for(&self, bytes: usize) -> bool {
-        self.output.load(Ordering::Relaxed).saturating_add(bytes) <= self.limit / 8 * 7
+        self.output.load(Ordering::Relaxed).saturating_add(bytes) <= self.room() / 8 * 7
     }
 
     /// Puts a connection in line whose answer takes so many bytes.
@@ -227,7 +235,7 @@ impl Backlog {
 
     /// Whether there is so much output that long answers wait in line.
     fn is_full(&self) -> bool {
-        self.output.load(Ordering::Relaxed) > self.limit / 4 * 3
+        self.output.load(Ordering::Relaxed) > self.room() / 4 * 3
     }
 
     /// Whether memory is used up, and not because of unfinished requests.
@@ -416,6 +424,8 @@ fn counted(bytes: usize) -> usize {
 mod tests {
     use super::*;
 
+    const LIMIT: usize = 128 << 20;
+    const MOST: usize = 4 * LIMIT;
     const SHORT: usize = LIMIT / 2;
     const FULL: usize = LIMIT / 4 * 3;
 
@@ -477,6 +487,19 @@ mod tests {
             let must_wait = backlog.lacks_room(|| SHORT).is_some();
             assert_eq!([backlog.is_short(), must_wait], [expected; 2]);
         }
+    }
+
+    #[test]
+    fn long_answers_wait_sooner_while_other_uses_fill_the_bound() {
+        let backlog = Backlog::new(0);
+        let must_wait = |left| {
+            backlog.fit_into(left);
+            backlog.lacks_room(|| SHORT).is_some()
+        };
+        Held::default().output(&backlog, FULL / 4, 0);
+        assert!(!must_wait(0));
+        Held::default().output(&backlog, FULL / 4, 0);
+        assert_eq!([SHORT, usize::MAX].map(must_wait), [true, false]);
     }
 
     #[test]

@@ -8,6 +8,7 @@
 mod apart;
 mod cost;
 mod download;
+pub(crate) mod footprint;
 mod frames;
 mod hearing;
 mod memory;

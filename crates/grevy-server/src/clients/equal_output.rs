@@ -48,6 +48,11 @@ impl EqualOutput {
         }
     }
 
+    /// The bytes that further chunks may take.
+    pub fn room(&self) -> usize {
+        self.room
+    }
+
     /// Replaces the parts of `output` by shared chunks, as far as these exist or have room.
     pub fn merge(&mut self, output: &mut OutputBuffer) {
         self.seen.resize(REMEMBERED, 0);

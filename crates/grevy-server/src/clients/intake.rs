@@ -14,6 +14,7 @@ use super::fair_line::FairLine;
 use super::room::{Room, Trip};
 use super::throng::Throng;
 use super::trickle::Trickle;
+use crate::budget::Budget;
 use grevy_node::effort::VERY_LONG;
 use grevy_node::{ClientId, Time};
 use grevy_proto::Zxid;
@@ -34,8 +35,8 @@ const STEP: usize = SMALL / 4;
 /// Time of a sync for each further multiple of the limit. Others wait for a slow disk anyway, and small batches would
 /// waste it.
 const SLOW_SYNC: Duration = Duration::from_millis(12);
-/// Largest multiple of the limit on a slow disk.
-const SLOWEST: usize = 16;
+/// Bytes of data that fill the limit.
+const DATA: usize = 2 << 20;
 
 /// The requests under way, and those that wait.
 #[derive(Debug, Default)]
@@ -67,7 +68,8 @@ impl Intake {
     /// Notes how long a sync of the log took. A single slow one changes nothing.
     pub fn synced(&self, took: Duration) {
         let sync = self.room.lock().note_sync(took);
-        let slowness = (sync.div_duration_f32(SLOW_SYNC) as usize).min(SLOWEST);
+        let slowest = Budget::default().under_way() / DATA;
+        let slowness = (sync.div_duration_f32(SLOW_SYNC) as usize).min(slowest);
         // Only the log's thread writes these, and spares the others' caches.
         if slowness != self.slowness.load(Ordering::Relaxed) {
             self.slowness.store(slowness, Ordering::Relaxed);

@@ -45,6 +45,11 @@ impl Logins {
         has_room
     }
 
+    /// The bytes in the shared room.
+    pub fn bytes(&self) -> usize {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
     /// Gives back the room of a connection that has ended.
     pub fn end(&self, counted: &mut usize) {
         self.bytes

@@ -3,6 +3,7 @@
 pub mod address;
 pub mod answering;
 pub mod backlog;
+pub(crate) mod bound;
 mod busy;
 pub mod client;
 pub mod deadlines;

@@ -17,13 +17,13 @@ use tokio::net::TcpStream;
 
 /// Bytes of output that may wait in each socket. The system adds up to one packet of 64 KiB, and the bytes that are on their way.
 const OWN: u32 = 32 << 10;
+/// Fewer bytes of output in a socket are not worth a look.
+const TRIFLE: u32 = 4 << 10;
 /// Loans are multiples of this many bytes.
 const UNIT: u32 = 64 << 10;
 /// Largest loan, in bytes. Linux allows as much by default.
 const LARGEST: u32 = 4 << 20;
-/// Most bytes of all loans together.
-const MOST: usize = 512 << 20;
-/// Replaces [`MOST`] for events. Connections can share these in the server's own memory, but not in sockets.
+/// Most bytes of all loans that are given for events. Connections can share these in the server's own memory, but not in sockets.
 const MOST_FOR_EVENTS: usize = 32 << 20;
 /// One buffer for input may grow for each so many bytes of the room.
 const ROOM_PER_GROWING: usize = 16 << 20;
@@ -48,10 +48,10 @@ pub struct SocketMemory {
 }
 
 impl SocketMemory {
-    /// Returns the room for a server that may use so many bytes of `memory`. Linux runs short at twice this share.
-    pub fn new(memory: usize) -> Self {
+    /// Begins with so many bytes of `room`.
+    pub fn within(room: usize) -> Self {
         Self {
-            room: (memory / 32).clamp(LARGEST as usize, MOST),
+            room,
             lent: AtomicUsize::new(0),
             growing: AtomicUsize::new(0),
             borrowers: Mutex::default(),
@@ -141,6 +141,15 @@ impl Buffers {
         self.is_full = is_full;
     }
 
+    /// Returns the bytes of output in the socket; 0 if there can be only few.
+    pub fn measure_output(&mut self, socket: &TcpStream) -> usize {
+        if self.content < TRIFLE {
+            return 0;
+        }
+        self.content = unsent(socket).unwrap_or(0);
+        self.content as usize
+    }
+
     /// Gives back the room of output that has left. Returns whether a part of the loan remains.
     pub fn repay(&mut self, all: &SocketMemory, socket: &TcpStream) -> bool {
         let needed = self.needed(socket, 0);
@@ -227,7 +236,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_socket_takes_little_while_another_one_has_the_room() {
-        let all = SocketMemory::new(0);
+        let all = SocketMemory::within(4 << 20);
         let ((mut reader, first), (_idle, second)) = (pair().await, pair().await);
         let (mut buffers, taken) = offer(&all, &first, 3 << 20);
         assert!(offer(&all, &second, 3 << 20).1 < 256 << 10);
@@ -242,7 +251,7 @@ mod tests {
 
     #[tokio::test]
     async fn output_of_an_ended_connection_keeps_its_room_until_the_system_drops_it() {
-        let (all, (_idle, socket)) = (SocketMemory::new(0), pair().await);
+        let (all, (_idle, socket)) = (SocketMemory::within(4 << 20), pair().await);
         offer(&all, &socket, 1 << 20).0.end(&all, &socket, Time(0));
         assert_eq!(
             SockRef::from(&socket).tcp_user_timeout().unwrap(),
@@ -257,7 +266,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_buffer_for_input_grows_only_with_a_free_place() {
-        let all = SocketMemory::new(32 * ROOM_PER_GROWING);
+        let all = SocketMemory::within(ROOM_PER_GROWING);
         let ((_idle, first), (mut writer, mut second)) = (pair().await, pair().await);
         let [mut growing, mut fixed, mut later] = [(); 3].map(|()| Buffers::default());
         growing.limit_input(&all, &first);

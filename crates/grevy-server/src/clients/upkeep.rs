@@ -5,6 +5,7 @@ use super::equal_output::EqualOutput;
 use super::shared::Shared;
 use grevy_node::ClientId;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -16,7 +17,8 @@ const CROWDED: Duration = Duration::from_millis(25);
 /// Runs until the server stops.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let (backlog, clients) = (&shared.backlog, &shared.clients);
-    let mut equal = EqualOutput::within(backlog.used().1 / 4);
+    let room = backlog.used().1 / 4;
+    let mut equal = EqualOutput::within(room);
     loop {
         let end = Instant::now() + CALM;
         while backlog.has_much_output()
@@ -27,6 +29,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         }
         tokio::time::sleep_until(end).await;
         equal.free_unused();
+        let used = room - equal.room();
+        backlog.bound.equal_output.store(used, Ordering::Relaxed);
         let with_data = backlog.take_recounts().into_iter();
         for client in with_data.filter_map(|id| clients.get(id)) {
             client.recount_data();

@@ -4,12 +4,17 @@
 //! watches are closed instead. Their sessions go on.
 
 use super::shared::Shared;
+use crate::budget::Budget;
 use grevy_node::{ClientId, Time, Watches as _};
 use std::time::Duration;
 use tracing::warn;
 
 /// Least time between two lines in the log. A client that is cut off mostly comes back with all its watches.
 const REMINDER: Duration = Duration::from_secs(60);
+/// Bytes of watches that clients can add in a quarter of a second.
+const NEAR: usize = 64 << 20;
+/// Bytes between two looks from which on the watches grow quickly.
+const QUICK: usize = 256 << 10;
 
 /// The limit, and what the log has told of it.
 #[derive(Debug)]
@@ -19,17 +24,32 @@ pub struct WatchLimit {
     next_line: Time,
     /// Connections that were closed since the last line.
     closed: usize,
+    /// Bytes of all watches at the last look.
+    last_seen: usize,
+    near_until: Time,
 }
 
 impl WatchLimit {
     /// Returns the limit for a server that may use so many bytes of memory; 0 if that is unknown.
     pub fn new(memory: u64) -> Self {
-        let quarter = usize::try_from(memory / 4).ok().filter(|bytes| *bytes > 0);
         Self {
-            bytes: quarter.unwrap_or(usize::MAX),
+            bytes: Budget::of(memory).watches(),
             next_line: Time(0),
             closed: 0,
+            last_seen: 0,
+            near_until: Time(0),
         }
+    }
+
+    /// Whether the watches have just grown, and could far exceed the limit within a quarter of a second.
+    pub(crate) fn is_near(&mut self, shared: &Shared) -> bool {
+        let bytes = shared.watches.with(|table| table.bytes());
+        let growth = bytes.saturating_sub(std::mem::replace(&mut self.last_seen, bytes));
+        let now = shared.clock.time();
+        if growth > QUICK && self.bytes.saturating_sub(bytes) < NEAR {
+            self.near_until = now + Duration::from_secs(1);
+        }
+        now < self.near_until
     }
 
     /// Closes the connections with the most watches, as far as all watches exceed the limit.

@@ -375,8 +375,12 @@ pub(super) fn wchc(parts: &Parts) -> String {
 }
 
 pub(super) fn wchp(parts: &Parts) -> String {
+    let paths = match watches::by_path_if_room(parts) {
+        Ok(paths) => paths,
+        Err(refusal) => return format!("{refusal}\n"),
+    };
     let mut lines = Lines::default();
-    for (path, sessions) in watches::by_path(parts) {
+    for (path, sessions) in paths {
         lines.line(path);
         for session in sessions {
             lines.line(format_args!("\t{session}"));

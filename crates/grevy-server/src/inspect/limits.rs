@@ -1,5 +1,6 @@
 //! Limits of the server, so that operators hear of them before they are reached.
 
+use crate::clients::client::footprint::IDLE;
 use crate::metrics::process::{self, Usage};
 use crate::parts::Parts;
 use crate::printable::printable;
@@ -23,9 +24,6 @@ const PLENTY: u64 = 20 << 30;
 const SCANTY: u64 = 256 << 20;
 /// Time before a certificate expires at which the limit is near.
 const CERTIFICATE_NEAR: Duration = Duration::from_secs(30 * 24 * 60 * 60);
-/// Memory of an idle connection and of a watch, in bytes, as measured.
-const CONNECTION: u64 = 1500;
-const WATCH: u64 = 150;
 
 /// Time between two looks at the limits, and between two warnings about the same one.
 const INTERVAL: Duration = Duration::from_secs(60);
@@ -120,6 +118,10 @@ pub fn all(parts: &Parts) -> Vec<Limit> {
     let (used, most) = parts.serving.backlog.used();
     let limit = Limit::new("unread_answers", used as u64, most as u64, "bytes");
     limits.push(limit.advise("find the clients that do not read their answers"));
+    if let Some((used, most)) = parts.serving.backlog.bound.used() {
+        let limit = Limit::new("client_memory", used as u64, most as u64, "bytes");
+        limits.push(limit.advise("find clients that do not read or have very many watches, or give the server more memory"));
+    }
     let certificates = [
         ("client_certificate", &parts.serving.tls),
         ("quorum_certificate", &parts.peer_tls),
@@ -232,16 +234,16 @@ pub fn free_space(parts: &Parts) -> Vec<(&'static str, u64)> {
 pub fn memory(parts: &Parts) -> Vec<(&'static str, u64)> {
     let (tree, watches) = {
         let tree = parts.tree.read();
-        let watches = parts.watches.with(|table| table.count());
+        let watches = parts.watches.with(|table| table.bytes());
         (tree.memory() as u64, watches as u64)
     };
     vec![
         ("tree", tree),
         (
             "connections",
-            parts.serving.clients.len() as u64 * CONNECTION,
+            parts.serving.clients.len() as u64 * IDLE as u64,
         ),
-        ("watches", watches * WATCH),
+        ("watches", watches),
         ("unread_answers", parts.serving.backlog.used().0 as u64),
         ("sockets", parts.serving.backlog.sockets.lent() as u64),
     ]

@@ -1,6 +1,6 @@
 //! Watches by session and by path; only data watches, as in ZooKeeper.
 
-use crate::metrics::process::memory_limit;
+use crate::budget::Budget;
 use crate::parts::Parts;
 use grevy_node::Watches;
 use grevy_proto::SessionId;
@@ -9,24 +9,68 @@ use grevy_tree::watch::WatchedPaths;
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 
-/// A report by session needs about this many bytes for each watch, and this many copies of its path.
+/// A report needs about this many bytes for each watch, and this many copies of each path that it lists.
 const LISTED: u64 = 128;
 const COPIES: u64 = 3;
 
 /// Watched paths with their watchers.
 type Copied = BTreeMap<String, Vec<WatcherId>>;
 
-/// The bytes of memory that a report would need, and does not get.
+/// The bytes of memory that each kind of report needs.
+#[derive(Debug, Clone, Copy, Default)]
+struct Needs {
+    /// The server stores each path once, and this report repeats the path for each watcher.
+    by_session: u64,
+    by_path: u64,
+}
+
+impl Needs {
+    fn of(parts: &Parts) -> Self {
+        let mut needs = Self::default();
+        look(parts, |paths| {
+            for (path, watchers) in paths {
+                needs.add(path.len() as u64, watchers.len() as u64);
+            }
+        });
+        needs
+    }
+
+    fn add(&mut self, path_len: u64, watchers: u64) {
+        self.by_session += watchers * (LISTED + COPIES * path_len);
+        self.by_path += watchers * LISTED + COPIES * path_len;
+    }
+
+    /// Checks one of the two needs against the budget.
+    fn check(self, needed: u64, budget: Budget) -> Result<(), TooLong> {
+        let room = budget.watches() as u64;
+        let fits_by_path = self.by_path <= room;
+        match needed > room {
+            true => Err(TooLong {
+                needed,
+                fits_by_path,
+            }),
+            false => Ok(()),
+        }
+    }
+}
+
+/// The refusal of a report that would need so many bytes of memory.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct TooLong(u64);
+pub(crate) struct TooLong {
+    needed: u64,
+    fits_by_path: bool,
+}
 
 impl fmt::Display for TooLong {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (kind, advice) = match self.fits_by_path {
+            true => (" by session", "List them by path instead, with wchp"),
+            false => ("", "Count them instead, with wchs"),
+        };
         write!(
             f,
-            "Listing the watches by session needs about {} MiB, more than a quarter of the server's memory. \
-             List them by path instead, with wchp.",
-            self.0 >> 20
+            "Listing the watches{kind} needs about {} MiB, more than a quarter of the server's memory. {advice}.",
+            self.needed >> 20
         )
     }
 }
@@ -62,24 +106,18 @@ pub fn by_session(parts: &Parts) -> Vec<(SessionId, Vec<String>)> {
     group(copy(parts), parts)
 }
 
-/// Like [`by_session`], unless the server might run out of memory. The server stores each path once, and this
-/// report repeats it for each watcher.
+/// Like [`by_session`], unless the server might run out of memory.
 pub(crate) fn by_session_if_room(parts: &Parts) -> Result<Vec<(SessionId, Vec<String>)>, TooLong> {
-    let by_path = copy(parts);
-    check_room(&by_path, memory_limit())?;
-    Ok(group(by_path, parts))
+    let needs = Needs::of(parts);
+    needs.check(needs.by_session, Budget::default())?;
+    Ok(by_session(parts))
 }
 
-/// Checks the report's needs against the bytes that the server may use; 0 if that is unknown.
-fn check_room(by_path: &Copied, memory: u64) -> Result<(), TooLong> {
-    let of_path = |(path, watchers): (&String, &Vec<_>)| {
-        watchers.len() as u64 * (LISTED + COPIES * path.len() as u64)
-    };
-    let needed = by_path.iter().map(of_path).sum();
-    match memory > 0 && needed > memory / 4 {
-        true => Err(TooLong(needed)),
-        false => Ok(()),
-    }
+/// Like [`by_path`], unless the server might run out of memory.
+pub(crate) fn by_path_if_room(parts: &Parts) -> Result<Vec<(String, Vec<SessionId>)>, TooLong> {
+    let needs = Needs::of(parts);
+    needs.check(needs.by_path, Budget::default())?;
+    Ok(by_path(parts))
 }
 
 fn group(by_path: Copied, parts: &Parts) -> Vec<(SessionId, Vec<String>)> {
@@ -150,12 +188,14 @@ mod tests {
 
     #[test]
     fn a_report_that_needs_more_than_a_quarter_of_the_memory_is_refused() {
-        let watchers = (0..1000).map(WatcherId).collect();
-        let by_path = Copied::from([("p".repeat(100_000), watchers)]);
-        let refusal = check_room(&by_path, 1 << 30).expect_err("too long");
+        let mut needs = Needs::default();
+        needs.add(100_000, 1000);
+        let check = |memory| needs.check(needs.by_session, Budget::of(memory));
+        let refusal = check(1 << 30).expect_err("too long");
+        assert!(refusal.fits_by_path);
         assert!(refusal.to_string().contains("286 MiB"), "{refusal}");
         for memory in [2 << 30, 0] {
-            assert_eq!(check_room(&by_path, memory), Ok(()));
+            assert_eq!(check(memory), Ok(()));
         }
     }
 }

@@ -11,6 +11,7 @@
 
 mod catalog;
 mod counter;
+mod granted;
 mod histogram;
 mod info;
 mod keyed;

@@ -62,6 +62,7 @@ pub fn memory_limit() -> u64 {
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let limit = |file: PathBuf| fs::read_to_string(file).ok()?.trim().parse().ok();
     let limits = limit_files(&groups).into_iter().filter_map(limit);
+    let limits = limits.chain(super::granted::memory());
     let least = limits.chain((machine > 0).then_some(machine)).min();
     least.unwrap_or(0)
 }

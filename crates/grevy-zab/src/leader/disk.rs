@@ -1,6 +1,6 @@
 //! A leader whose own disk does not keep up.
 //!
-//! Followers can commit without that disk. So the leader stays until 256 MiB wait in memory, or other voters wait for the disk. It then
+//! Followers can commit without that disk. So the leader stays until too much waits in memory, or other voters wait for the disk. It then
 //! takes no part in elections until everything is written.
 
 use super::progress::{Progress, Stage};
@@ -13,13 +13,11 @@ use grevy_proto::ServerId;
 
 /// Time for an elected server's first write. The clients of all servers wait meanwhile.
 const FIRST_WRITE: Duration = Duration::from_secs(1);
-/// Most bytes of transactions that are kept for learners which wait for this server's files. As many may wait behind a snapshot.
-const MOST_KEPT: usize = 1 << 30;
 
 impl Leader {
     /// Disconnects the learners that wait for this server's files, if too many transactions have been kept for them meanwhile.
-    pub(super) fn limit_kept_history(&mut self, common: &mut Common) {
-        if !common.history.is_pinned_beyond(MOST_KEPT) {
+    pub fn limit_kept_history(&mut self, common: &mut Common) {
+        if !common.history.is_pinned_beyond(common.most_kept) {
             return;
         }
         let waits = |it: &Progress| {
@@ -29,9 +27,13 @@ impl Leader {
             )
         };
         while let Some((&link, _)) = self.links.iter().find(|(_, it)| waits(it)) {
-            let why = "1 GiB was written while it waited for this server's files; check the disks of dataDir and dataLogDir here";
-            self.hang_up(common, link, why);
+            let why = format!(
+                "{} MiB were written while it waited for this server's files; check the disks of dataDir and dataLogDir here",
+                common.most_kept >> 20
+            );
+            self.hang_up(common, link, &why);
         }
+        self.pin_history(common);
     }
 
     /// Ends the role if the followers have committed too much without this server's disk.

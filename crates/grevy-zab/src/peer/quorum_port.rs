@@ -118,6 +118,7 @@ impl Peer {
         let result = match &mut self.role {
             Role::Leading(leader) => {
                 leader.handle_packet(&mut self.common, now, link, packet);
+                leader.limit_kept_history(&mut self.common);
                 leader.check_unwritten(&self.common)
             }
             Role::Learning(learner) if learner.link() == Some(link) => {

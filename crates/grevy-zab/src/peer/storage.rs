@@ -10,6 +10,18 @@ use grevy_proto::Zxid;
 use grevy_proto::quorum::Packet;
 
 impl Peer {
+    /// Sets how many `bytes` of committed transactions may wait for the disk, and how many for a learner that needs files.
+    /// The history in memory gets a quarter of `bytes`.
+    pub fn limit_lag(&mut self, bytes: usize, behind_files: usize) {
+        (self.common.most_lag, self.common.most_kept) = (bytes, behind_files);
+        self.common.history.limit_bytes(bytes / 4);
+    }
+
+    /// Most bytes of committed transactions that may wait for the disk.
+    pub fn most_lag(&self) -> usize {
+        self.common.most_lag
+    }
+
     /// Reports that the log is durable up to `zxid`.
     pub fn log_synced(&mut self, now: Time, zxid: Zxid) {
         // The log may report transactions that were removed meanwhile.

@@ -26,8 +26,9 @@ static ALLOCATOR: Allocator = Allocator;
 static KEEPS_SPARES: AtomicBool = AtomicBool::new(false);
 static SPARES: Mutex<Spares<Block>> = Mutex::new(Spares::new());
 
-/// Keeps spares from now on, unless the system refuses the thread that returns them.
-pub fn keep_spares() {
+/// Keeps so many bytes of spares from now on, unless the system refuses the thread that returns them.
+pub fn keep_spares(room: usize) {
+    spares().room = room;
     let thread = thread::Builder::new().name("free-memory".to_owned());
     let started = thread.spawn(|| {
         let mut return_overdue = library::overdue_returner();
@@ -189,7 +190,7 @@ mod tests {
     /// Uses the allocator of this test program, as a server does.
     #[test]
     fn blocks_keep_their_content_while_their_neighbours_change_and_go() {
-        keep_spares();
+        keep_spares(32 << 20);
         let small = *SIZES.start();
         let sizes = [1, small - 1, small, 70_001, 300_000, COPIED + 1, COPIED * 2];
         let churn = |mark: u8| {
@@ -219,7 +220,7 @@ mod tests {
     fn blocks_with_much_alignment_have_it() {
         #[repr(align(4096))]
         struct Page(u8);
-        keep_spares();
+        keep_spares(32 << 20);
         let mut pages = Vec::new();
         for _ in 0..1000 {
             pages.push(Page(7));

@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 /// Sizes of blocks that can become spares, in bytes. Smaller ones have hardly a whole page.
 pub const SIZES: RangeInclusive<usize> = SMALLEST..=MOST / 2;
 const SMALLEST: usize = 16 << 10;
-/// Most bytes in all spares. The largest multi needs 11 MiB.
+/// Most bytes in all spares on a large machine. The largest multi needs 11 MiB.
 const MOST: usize = 32 << 20;
 /// Most spares of one size.
 const MOST_ALIKE: usize = 1024;
@@ -42,6 +42,8 @@ const fn size_in(class: usize) -> usize {
 pub struct Spares<B> {
     classes: [Class<B>; CLASSES],
     bytes: usize,
+    /// Most bytes in all blocks.
+    pub room: usize,
 }
 
 /// Free blocks of one size.
@@ -58,13 +60,14 @@ impl<B> Spares<B> {
         Self {
             classes: [const { Class::new() }; CLASSES],
             bytes: 0,
+            room: MOST,
         }
     }
 
     /// Keeps a block, or gives it back if there is no room. `size` must be one of the [`SIZES`], and [`rounded`].
     pub fn keep(&mut self, block: B, size: usize) -> Result<(), B> {
         let blocks = &mut self.classes[class_of(size)].blocks;
-        let is_full = self.bytes + size > MOST || blocks.len() == MOST_ALIKE;
+        let is_full = self.bytes + size > self.room || blocks.len() == MOST_ALIKE;
         if is_full || blocks.try_reserve(1).is_err() {
             return Err(block);
         }

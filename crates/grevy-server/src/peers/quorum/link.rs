@@ -4,36 +4,21 @@
 //! as the socket takes, and the link's task sends the rest. The task reads incoming packets, and
 //! hands them to the node in one batch per read.
 
+use super::queue::{Front, Queue};
 use super::snapshot_out;
 use crate::peers::connect::SHORTEST_SILENCE;
 use crate::wire::Writer;
+use grevy_proto::Zxid;
 use grevy_proto::quorum::Packet;
-use grevy_proto::{Encode, Zxid};
 use grevy_storage::Store;
 use grevy_zab::LinkId;
 use parking_lot::Mutex;
-use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// Bytes that may wait to be sent before the other end counts as lost.
-const MAX_QUEUED: usize = 256 << 20;
-/// Bytes that may wait behind a snapshot. The other end is alive as long as it reads that, and
-/// would have to start again if it were disconnected.
-const MAX_BEHIND_SNAPSHOT: usize = 1 << 30;
-/// Packets from this size on raise these limits, in bytes. Only a very high `jute.maxbuffer` allows them.
-const HUGE: usize = MAX_QUEUED / 16;
-/// Number of such packets that may wait besides. Each of seven servers may have one under way.
-const HUGE_PACKETS: usize = 8;
-/// Size of a piece of output, in bytes. Pieces save moving data when the output grows.
-const PIECE: usize = 128 << 10;
-/// Extra bytes in a piece, for most packets that exceed its size.
-const MARGIN: usize = 16 << 10;
-/// Number of empty pieces to keep for later output.
-const SPARE: usize = 4;
 /// Time for a closed link to send its queue, and for the other end to close.
 const LINGER: Duration = Duration::from_secs(1);
 /// Time after which Linux gives up undelivered bytes by itself.
@@ -61,30 +46,30 @@ pub struct Link {
 }
 
 /// The output of a link.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Out {
-    pieces: VecDeque<Piece>,
-    /// Empty pieces for later output.
-    spare: Vec<Vec<u8>>,
-    /// Bytes of the first piece that have been sent.
-    sent: usize,
-    /// Bytes that wait to be sent, and their limit.
-    queued: usize,
-    limit: usize,
-    /// Bytes of the largest [huge](HUGE) packet since the queue was last empty.
-    largest: usize,
+    queue: Queue,
     /// Whether the task is sending a snapshot, which nothing may interrupt.
     is_streaming: bool,
     /// Whether the link ends once the queue is sent.
     is_ending: bool,
-    /// Whether more waited than a live server would leave unread.
-    is_over: bool,
+    /// The bytes that were dropped because the queue was too long. The link then ends.
+    dropped: Option<usize>,
 }
 
-#[derive(Debug)]
-enum Piece {
-    Bytes(Vec<u8>),
-    Snapshot(Zxid),
+impl Out {
+    /// Fails if the queue was too long.
+    fn check(&self) -> io::Result<()> {
+        let Some(mib) = self.dropped.map(|bytes| bytes >> 20) else {
+            return Ok(());
+        };
+        Err(io::Error::other(match self.is_streaming {
+            true => format!(
+                "more than {mib} MiB were written while the other end took a snapshot; pause bulk writes until that server has joined"
+            ),
+            false => format!("the other end does not read, and more than {mib} MiB wait for it"),
+        }))
+    }
 }
 
 /// When the other end was last heard, and how long it may be silent.
@@ -104,82 +89,11 @@ enum Sent {
     UpTo(Zxid),
 }
 
-impl Default for Out {
-    fn default() -> Self {
-        Self {
-            pieces: VecDeque::new(),
-            spare: Vec::new(),
-            sent: 0,
-            queued: 0,
-            limit: MAX_QUEUED,
-            largest: 0,
-            is_streaming: false,
-            is_ending: false,
-            is_over: false,
-        }
-    }
-}
-
-impl Out {
-    /// Encodes a packet behind all others.
-    fn push(&mut self, packet: &Packet) {
-        match self.pieces.back() {
-            Some(Piece::Bytes(bytes)) if bytes.len() < PIECE => {}
-            before => {
-                // A long queue is likely to grow.
-                let more = before.map_or(0, |_| PIECE + MARGIN);
-                let mut room = self.spare.pop().unwrap_or_default();
-                room.reserve(more);
-                self.pieces.push_back(Piece::Bytes(room));
-            }
-        }
-        if let Some(Piece::Bytes(bytes)) = self.pieces.back_mut() {
-            let before = bytes.len();
-            packet.encode(bytes);
-            let len = bytes.len() - before;
-            if self.queued == 0 {
-                self.largest = 0;
-            }
-            if len >= HUGE {
-                self.largest = self.largest.max(len);
-            }
-            self.queued += len;
-        }
-    }
-
-    /// Whether more waits than a live server would leave unread.
-    fn is_too_long(&self) -> bool {
-        self.queued.saturating_sub(self.limit) / HUGE_PACKETS > self.largest
-    }
-
-    /// Restores the usual limit once no snapshot is queued, and the queue leaves room for new packets within that limit.
-    fn restore_limit(&mut self) {
-        let is_snapshot = |piece: &Piece| matches!(piece, Piece::Snapshot(_));
-        if self.limit != MAX_QUEUED
-            && self.queued <= MAX_QUEUED / 2
-            && !self.pieces.iter().any(is_snapshot)
-        {
-            self.limit = MAX_QUEUED;
-        }
-    }
-
-    /// Removes the first piece, which is sent, and keeps its memory for later output.
-    fn take_sent(&mut self) {
-        self.sent = 0;
-        if let Some(Piece::Bytes(mut bytes)) = self.pieces.pop_front()
-            && bytes.capacity() <= 2 * PIECE
-            && self.spare.len() < SPARE
-        {
-            bytes.clear();
-            self.spare.push(bytes);
-        }
-    }
-}
-
 impl Link {
     pub(super) fn new(
         id: LinkId,
         socket: Writer,
+        queue: Queue,
         address: SocketAddr,
         dialled: bool,
         patience: Duration,
@@ -188,7 +102,10 @@ impl Link {
             id,
             address,
             dialled,
-            out: Mutex::default(),
+            out: Mutex::new(Out {
+                queue,
+                ..Out::default()
+            }),
             socket,
             woken: Notify::new(),
             hung_up: Notify::new(),
@@ -217,13 +134,13 @@ impl Link {
 
     /// Number of bytes that wait to be sent.
     pub fn queued(&self) -> usize {
-        self.out.lock().queued
+        self.out.lock().queue.len()
     }
 
     /// Whether so much waits behind a snapshot that the snapshot should be finished soon.
     pub(super) fn has_long_queue(&self) -> bool {
         let out = self.out.lock();
-        out.is_streaming && out.queued > MAX_BEHIND_SNAPSHOT / 16
+        out.is_streaming && out.queue.len() > out.queue.limit() / 16
     }
 
     /// Queues a packet.
@@ -234,16 +151,13 @@ impl Link {
     /// Queues packets.
     pub fn push_all(&self, packets: &[Packet]) {
         let mut out = self.out.lock();
-        if out.is_ending || out.is_over {
+        if out.is_ending || out.dropped.is_some() {
             return;
         }
         for packet in packets {
-            out.push(packet);
-            if out.is_too_long() {
-                *out = Out {
-                    is_over: true,
-                    ..Out::default()
-                };
+            out.queue.push(packet);
+            if out.queue.is_too_long() {
+                out.dropped = Some(std::mem::take(&mut out.queue).len());
                 return self.woken.notify_one();
             }
         }
@@ -252,9 +166,8 @@ impl Link {
     /// Queues the body of a snapshot, and the signature that follows it.
     pub fn push_snapshot(&self, zxid: Zxid) {
         let mut out = self.out.lock();
-        if !out.is_ending && !out.is_over {
-            out.pieces.push_back(Piece::Snapshot(zxid));
-            out.limit = MAX_BEHIND_SNAPSHOT;
+        if !out.is_ending && out.dropped.is_none() {
+            out.queue.push_snapshot(zxid);
         }
     }
 
@@ -295,7 +208,7 @@ impl Link {
 
     fn send(&self, out: &mut Out) -> io::Result<Sent> {
         loop {
-            let bytes = match out.pieces.front() {
+            let bytes = match out.queue.front() {
                 None => {
                     return match self.socket.try_flush() {
                         Ok(()) => Ok(Sent::All),
@@ -303,19 +216,12 @@ impl Link {
                         Err(error) => Err(error),
                     };
                 }
-                Some(Piece::Snapshot(zxid)) => return Ok(Sent::UpTo(*zxid)),
-                Some(Piece::Bytes(bytes)) => bytes,
+                Some(Front::Snapshot(zxid)) => return Ok(Sent::UpTo(zxid)),
+                Some(Front::Bytes(bytes)) => bytes,
             };
-            match self.socket.try_write(&bytes[out.sent..]) {
+            match self.socket.try_write(bytes) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(n) => {
-                    out.sent += n;
-                    out.queued -= n;
-                    if out.sent == bytes.len() {
-                        out.take_sent();
-                    }
-                    out.restore_limit();
-                }
+                Ok(n) => out.queue.advance(n),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(Sent::Some),
                 Err(error) => return Err(error),
             }
@@ -339,15 +245,10 @@ impl Link {
     async fn send_all(&self, store: &Store, max_item: usize, flows: Flows<'_>) -> io::Result<()> {
         let (sent, is_ending) = {
             let mut out = self.out.lock();
-            if out.is_over {
-                return Err(io::Error::other(format!(
-                    "the other end does not read, and more than {} MiB wait for it",
-                    MAX_QUEUED >> 20
-                )));
-            }
+            out.check()?;
             let sent = self.send(&mut out)?;
             if let Sent::UpTo(_) = sent {
-                out.pieces.pop_front();
+                out.queue.pop();
                 out.is_streaming = true;
             }
             (sent, out.is_ending)
@@ -384,6 +285,8 @@ impl Link {
         let mut chunks = snapshot_out::read(store.clone(), zxid, max_item)?;
         let mut told = Instant::now();
         while let Some(chunk) = chunks.recv().await {
+            // A snapshot is useless without the packets behind it.
+            self.out.lock().check()?;
             let chunk = chunk?;
             let mut rest = chunk.as_slice();
             while !rest.is_empty() {
@@ -462,44 +365,5 @@ mod tests {
             let limit = delivery_limit(dialled, Duration::from_secs(patience));
             assert_eq!(limit, expected.map(Duration::from_secs));
         }
-    }
-
-    #[test]
-    fn a_huge_packet_has_room_beyond_the_limit_until_the_queue_is_empty() {
-        let packet = |len| Packet::Proposal {
-            zxid: Zxid(1),
-            entry: vec![0; len].into(),
-        };
-        let mut out = Out {
-            limit: 1000,
-            ..Out::default()
-        };
-        out.push(&packet(HUGE));
-        out.push(&packet(2000));
-        assert!(!out.is_too_long());
-        out.queued = 0;
-        out.push(&packet(2000));
-        assert!(out.is_too_long());
-    }
-
-    #[test]
-    fn limit_is_higher_until_a_snapshot_is_sent() {
-        let mut out = Out::default();
-        let snapshot = Piece::Snapshot(Zxid(1));
-        out.pieces.push_back(snapshot);
-        (out.queued, out.limit) = (5, MAX_BEHIND_SNAPSHOT);
-        out.restore_limit();
-        assert_eq!(out.limit, MAX_BEHIND_SNAPSHOT, "it is not sent yet");
-        out.pieces.clear();
-        out.queued = MAX_QUEUED + 1;
-        out.restore_limit();
-        assert_eq!(out.limit, MAX_BEHIND_SNAPSHOT, "nor is what came meanwhile");
-        out.queued = MAX_QUEUED;
-        out.restore_limit();
-        out.queued += 1 << 20;
-        assert!(!out.is_too_long(), "a shrinking queue still gets proposals");
-        out.queued = MAX_QUEUED / 2;
-        out.restore_limit();
-        assert_eq!(out.limit, MAX_QUEUED);
     }
 }

@@ -1,6 +1,7 @@
 //! All connections of the quorum port.
 
 use super::link::Link;
+use super::queue::{Crowd, Queue};
 use crate::wire::{Reader, Wire};
 use grevy_zab::LinkId;
 use hashbrown::HashMap;
@@ -17,6 +18,7 @@ pub struct Links {
     map: RwLock<HashMap<LinkId, Arc<Link>>>,
     next: AtomicU32,
     removed: Notify,
+    crowd: Crowd,
 }
 
 impl Links {
@@ -36,7 +38,11 @@ impl Links {
                 break id;
             }
         };
-        let link = Arc::new(Link::new(id, writer, address, dialled, patience));
+        let queue = match dialled {
+            true => Queue::to_leader(),
+            false => Queue::to_learner(self.crowd.clone()),
+        };
+        let link = Arc::new(Link::new(id, writer, queue, address, dialled, patience));
         map.insert(id, link.clone());
         (link, reader)
     }

@@ -4,6 +4,7 @@
 mod link;
 mod links;
 pub mod outbox;
+mod queue;
 mod snapshot_in;
 mod snapshot_out;
 mod task;

@@ -2,6 +2,7 @@
 //! reads a leader's own log back for a learner.
 
 use super::{aside, save_origin};
+use crate::budget::Budget;
 use crate::storage::log_queue::Received;
 use crate::storage::recovery::{self, Files, RecoverError};
 use crate::storage::shared::Shared;
@@ -16,8 +17,6 @@ use std::io;
 use std::sync::Arc;
 use tracing::{info, warn};
 
-/// Most bytes of log to read back for one learner. Beyond that, it gets a snapshot.
-const MAX_READ: u64 = 64 << 20;
 /// Least limit for reading back, in bytes, however small the snapshot is. A learner that is sent a
 /// snapshot has to disconnect its clients.
 const MIN_READ: u64 = 4 << 20;
@@ -192,9 +191,10 @@ pub(super) fn read(shared: &Arc<Shared>, link: LinkId, after: Zxid, until: Zxid)
     std::thread::Builder::new()
         .name("read-log".to_owned())
         .spawn(move || {
+            let most = Budget::default().read_back() as u64;
             let limit = match shared.node.may_hold_clients(link) {
-                true => MAX_READ,
-                false => read_limit(&shared),
+                true => most,
+                false => read_limit(&shared).min(most),
             };
             let found = shared.store.read_log(after, until, limit);
             let entries = found.unwrap_or_else(|error| {
@@ -213,10 +213,10 @@ pub(super) fn read(shared: &Arc<Shared>, link: LinkId, after: Zxid, until: Zxid)
 fn read_limit(shared: &Shared) -> u64 {
     let factor = shared.config.storage.snapshot_size_factor;
     if factor == 0.0 {
-        return MAX_READ;
+        return u64::MAX;
     }
     let newest = shared.snapshots.outcome().newest;
     let size = newest.and_then(|newest| newest.path.metadata().ok());
     let size = size.map_or(0, |metadata| metadata.len());
-    ((size as f64 * factor) as u64).clamp(MIN_READ, MAX_READ)
+    ((size as f64 * factor) as u64).max(MIN_READ)
 }

@@ -1,0 +1,132 @@
+//! Divides the memory of the process among its uses.
+//!
+//! The shares follow the size of the machine or container. Clients have [one bound](Budget::clients)
+//! for everything, and a share of their own for each use. Transactions that wait for other servers have room beside that bound.
+
+use crate::metrics::process;
+use std::sync::LazyLock;
+
+const MIB: usize = 1 << 20;
+
+/// The shares of a server's memory, all in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Budget {
+    /// All memory; `None` if the system does not tell.
+    memory: Option<usize>,
+}
+
+impl Default for Budget {
+    /// The budget of this process, as of the first call.
+    fn default() -> Self {
+        static OWN: LazyLock<Budget> = LazyLock::new(|| Budget::of(process::memory_limit()));
+        *OWN
+    }
+}
+
+impl Budget {
+    /// The budget for so many bytes of memory; 0 if that is unknown.
+    pub(crate) fn of(memory: u64) -> Self {
+        let memory = (memory > 0).then(|| usize::try_from(memory).unwrap_or(usize::MAX));
+        Self { memory }
+    }
+
+    /// One of so many equal parts; without a limit if the memory is unknown.
+    fn part(self, parts: usize) -> usize {
+        self.memory.map_or(usize::MAX, |memory| memory / parts)
+    }
+
+    /// Everything that clients occupy, their sockets included: half of the memory that the `tree` leaves, and an eighth at least.
+    pub(crate) fn clients(self, tree: usize) -> Option<usize> {
+        Some((self.memory?.saturating_sub(tree) / 2).max(self.part(8)))
+    }
+
+    /// Answers and events that are not sent yet. The process can take half as much again: when many buffers double together,
+    /// those they leave are free but not yet returned.
+    pub(crate) fn output(self) -> usize {
+        self.part(4).clamp(16 * MIB, 128 * MIB)
+    }
+
+    /// Output and requests together, while their clients wait for the server.
+    pub(crate) fn waiting(self) -> usize {
+        (self.memory.unwrap_or(0) / 8).clamp(self.output(), 512 * MIB)
+    }
+
+    /// Output that sockets may take beyond their own room. Linux runs short at twice this share.
+    pub(crate) fn socket_loans(self) -> usize {
+        (self.memory.unwrap_or(0) / 32).clamp(4 * MIB, 512 * MIB)
+    }
+
+    /// All watches. A report on these may take as much again.
+    pub(crate) fn watches(self) -> usize {
+        self.part(4)
+    }
+
+    /// Access control lists that are kept for clients which ask what they have missed.
+    pub(crate) fn past_lists(self) -> usize {
+        self.part(32).min(64 * MIB)
+    }
+
+    /// Unsent reports of the admin server, for each kind.
+    pub(crate) fn reports(self) -> usize {
+        self.part(32).min(32 * MIB)
+    }
+
+    /// Free blocks that the allocator keeps for a moment.
+    pub fn spares(self) -> usize {
+        self.part(16).min(32 * MIB)
+    }
+
+    /// Committed transactions that wait for a server or a disk that lags.
+    pub(crate) fn lag(self) -> usize {
+        self.part(4).clamp(64 * MIB, grevy_zab::MOST_LAG)
+    }
+
+    /// Transactions that wait behind a snapshot. The learner has to start again if there are more.
+    pub(crate) fn lag_behind_snapshot(self) -> usize {
+        self.part(2).clamp(self.lag(), 1024 * MIB)
+    }
+
+    /// Copies of short transactions for all learners that lag. Longer ones are stored once.
+    pub(crate) fn lag_of_all(self) -> usize {
+        self.part(4)
+    }
+
+    /// Transactions that are read from the log for a learner. They must fit into the [lag](Self::lag) beside newer ones.
+    pub(crate) fn read_back(self) -> usize {
+        self.lag() / 4
+    }
+
+    /// Data of the writes under way from this server's clients, on the slowest disk. Each server holds those of all others, too.
+    pub(crate) fn under_way(self) -> usize {
+        self.lag() / 8
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_and_a_lagging_server_leave_a_quarter_of_the_memory() {
+        for memory in [256, 384, 512, 1024, 65_536].map(|mib| mib * MIB) {
+            let budget = Budget::of(memory as u64);
+            let clients = budget.clients(0).unwrap();
+            assert!(budget.waiting() + budget.watches() <= clients);
+            assert!(clients + budget.lag() <= memory / 4 * 3);
+        }
+    }
+
+    #[test]
+    fn a_growing_tree_takes_room_from_clients_but_not_all() {
+        let clients = [0, 512, 2048].map(|tree| Budget::of(1 << 30).clients(tree * MIB));
+        assert_eq!(clients, [512, 256, 128].map(|mib| Some(mib * MIB)));
+    }
+
+    #[test]
+    fn unknown_memory_shortens_no_queue() {
+        let budget = Budget::of(0);
+        assert_eq!(budget.clients(0), None);
+        let queues = [budget.output(), budget.lag(), budget.lag_behind_snapshot()];
+        assert_eq!(queues, [128, 256, 1024].map(|mib| mib * MIB));
+    }
+}

@@ -1,0 +1,129 @@
+"""Servers that may use only 256 MiB, beside clients and other servers that would fill more."""
+
+import contextlib
+import socket
+
+import pytest
+
+from harness import fourletter, records
+from harness.disks import Shim
+from harness.jute import int32
+from harness.waiting import wait_until
+from harness.wire import Op, frame, read_header
+from test_memory import MIB, memory
+from test_narrow_links import VALUE, connected
+from test_robustness import raise_file_limit
+from test_socket_memory import PATIENT, crowd_of, in_sockets
+
+SMALL = {"GREVY_MEMORY": "256M"}
+SET_LARGE = records.set_data("/", VALUE)
+BEYOND = "all clients together occupy more than"
+
+
+def request(op, record):
+    return frame(int32(1) + int32(op) + record)
+
+
+@pytest.fixture
+def server(new_server):
+    raise_file_limit(2300)
+    server = new_server(kind="grevy", config=PATIENT)
+    server.environment = SMALL
+    return server.start()
+
+
+def small_ensemble(new_ensemble, observers=(), disks=None):
+    config = PATIENT | {"syncLimit": "240"}
+    ensemble = new_ensemble(*["grevy"] * (3 + len(observers)), observers=observers, config=config)
+    for sid in ensemble.ids:
+        ensemble[sid].environment = SMALL | (disks or {}).get(sid, {})
+    return ensemble.start_led_by(2)
+
+
+def write_large_values(port, count):
+    """Returns the last zxid."""
+    with connected(port) as wire:
+        replies = [wire.call(Op.SET_DATA, SET_LARGE)[0] for _ in range(count)]
+    assert {reply.err for reply in replies} == {0}
+    return replies[-1].zxid
+
+
+def await_zxid(ensemble, zxid):
+    servers = ensemble.servers.values()
+    wait_until(lambda: all(it.serves() and it.zxid() >= zxid for it in servers), "all have caught up", seconds=90)
+
+
+def percent_of_bound(server):
+    return int(fourletter.fields(server.ask("mntr"), "\t")["zk_client_memory_limit_used_percent"])
+
+
+@pytest.mark.alone
+@pytest.mark.timeout(300)
+def test_sockets_of_clients_that_do_not_read_stay_within_the_bound(server):
+    get = records.path_and_watch("/value")
+    with connected(server.port) as reader, crowd_of(50, server.port) as idle:
+        reader.ok(Op.CREATE, records.create("/value", bytes(300)))
+        with crowd_of(1500, server.port) as crowd:
+            crowd.shrink_sockets()
+            for sock in crowd.sockets():
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 << 10)
+                # Sends only as much as the sockets take.
+                with contextlib.suppress(ConnectionError):
+                    sock.send(request(Op.GET_DATA, get) * 8000)
+            wait_until(lambda: BEYOND in server.log.read_text(), "the bound is reached")
+            wait_until(lambda: sum(in_sockets(server.port)) < 128 * MIB, "the sockets are within the bound")
+            wait_until(lambda: 50 < percent_of_bound(server) <= 100, "only as many have gone as needed")
+            idle.send_all(lambda number: request(Op.GET_DATA, get))
+            assert {read_header(payload).err for payload in idle.receive_all()} == {0}
+            with connected(server.port) as newcomer:
+                assert newcomer.ok(Op.GET_DATA, get) == reader.ok(Op.GET_DATA, get)
+        wait_until(lambda: percent_of_bound(server) == 0, "the memory is free")
+
+
+def test_access_control_lists_of_deleted_znodes_take_little_memory(server):
+    with connected(server.port) as wire:
+        for number in range(80):
+            wire.ok(Op.CREATE, records.create("/a", acl=[records.Acl(31, "digest", f"{number:900000}:x")]))
+            wire.ok(Op.DELETE, records.path_and_version("/a"))
+    assert memory(server, "VmHWM") < 72 * MIB
+
+
+def test_a_report_on_more_watches_than_fit_into_memory_is_refused(server):
+    with connected(server.port) as wire:
+        for batch in range(30):
+            paths = b"".join(records.path_only(f"/{batch}-{number:0990}") for number in range(900))
+            wire.send(Op.SET_WATCHES, bytes(8) + int32(0) + int32(900) + paths + int32(0))
+            assert wire.receive().err == 0
+        for word in ["wchp", "wchc"]:
+            assert server.ask(word)[:200].endswith("Count them instead, with wchs.\n")
+        assert "27000" in server.ask("wchs")
+
+
+def test_a_size_without_its_unit_is_ignored_with_a_warning(new_server):
+    server = new_server(kind="grevy")
+    server.environment = {"GREVY_MEMORY": "512"}
+    assert server.start().log_tail().count('ignoring GREVY_MEMORY="512"') == 1
+
+
+@pytest.mark.timeout(300)
+def test_frozen_learners_take_little_of_the_leaders_memory_and_catch_up_later(new_ensemble):
+    ensemble = small_ensemble(new_ensemble, observers=[4, 5, 6])
+    frozen = [3, 4, 5, 6]
+    for sid in frozen:
+        ensemble.pause(sid)
+    zxid = write_large_values(ensemble.port(1), 150)
+    for sid in frozen:
+        ensemble.resume(sid)
+    await_zxid(ensemble, zxid)
+    assert memory(ensemble[2], "VmHWM") < 160 * MIB
+
+
+@pytest.mark.timeout(300)
+def test_an_observer_whose_disk_hangs_leaves_before_its_memory_is_full(new_ensemble, tmp_path):
+    disk = Shim(tmp_path / "shim")
+    ensemble = small_ensemble(new_ensemble, observers=[4], disks={4: disk.environment})
+    disk.delay(200_000)
+    write_large_values(ensemble.port(1), 150)
+    wait_until(lambda: "more than 64 MiB of transactions wait" in ensemble[4].log_tail(), "the observer has left")
+    assert memory(ensemble[4], "VmHWM") < 128 * MIB
+    ensemble.kill(4)
