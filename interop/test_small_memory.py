@@ -53,6 +53,13 @@ def await_zxid(ensemble, zxid):
     wait_until(lambda: all(it.serves() and it.zxid() >= zxid for it in servers), "all have caught up", seconds=90)
 
 
+def offer(crowd, data):
+    """Sends as much as each socket takes, unless the server has closed it."""
+    for sock in crowd.sockets():
+        with contextlib.suppress(ConnectionError):
+            sock.send(data)
+
+
 def percent_of_bound(server):
     return int(fourletter.fields(server.ask("mntr"), "\t")["zk_client_memory_limit_used_percent"])
 
@@ -62,14 +69,14 @@ def percent_of_bound(server):
 def test_sockets_of_clients_that_do_not_read_stay_within_the_bound(server):
     get = records.path_and_watch("/value")
     with connected(server.port) as reader, crowd_of(50, server.port) as idle:
-        reader.ok(Op.CREATE, records.create("/value", bytes(300)))
+        reader.ok(Op.CREATE, records.create("/value", bytes(4000)))
         with crowd_of(1500, server.port) as crowd:
-            crowd.shrink_sockets()
             for sock in crowd.sockets():
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 << 10)
-                # Sends only as much as the sockets take.
-                with contextlib.suppress(ConnectionError):
-                    sock.send(request(Op.GET_DATA, get) * 8000)
+            # Single requests fill the output, so that the server itself holds too little for its other limits.
+            for count in [1] * 70 + [5000]:
+                offer(crowd, request(Op.GET_DATA, get) * count)
+                reader.ok(Op.GET_DATA, get)
             wait_until(lambda: BEYOND in server.log.read_text(), "the bound is reached")
             wait_until(lambda: sum(in_sockets(server.port)) < 128 * MIB, "the sockets are within the bound")
             wait_until(lambda: 50 < percent_of_bound(server) <= 100, "only as many have gone as needed")

@@ -141,6 +141,13 @@ impl Backlog {
         self.bytes.load(Ordering::Relaxed) > self.short()
     }
 
+    /// Whether so many bytes of output must be sent before their client gets further answers. In a crowd, larger
+    /// batches would take a client beyond its share as soon as its socket is full.
+    #[inline]
+    pub(super) fn ends_batch(&self, output: usize) -> bool {
+        output > SMALL / 2 && self.is_short() && output > LARGE_OUTPUT.min(self.share() / 4)
+    }
+
     /// Whether so many unsent bytes of one client are a reason to slow down the writers that add more. Few are enough
     /// if all clients together have much output.
     pub(crate) fn is_much(&self, unsent: usize) -> bool {
@@ -500,6 +507,17 @@ mod tests {
         assert!(!must_wait(0));
         Held::default().output(&backlog, FULL / 4, 0);
         assert_eq!([SHORT, usize::MAX].map(must_wait), [true, false]);
+    }
+
+    #[test]
+    fn batches_of_answers_shrink_as_more_clients_share_short_memory() {
+        let backlog = Backlog::new(0);
+        let ends = || [SMALL / 2, SMALL, LARGE_OUTPUT + 1].map(|it| backlog.ends_batch(it));
+        assert_eq!(ends(), [false; 3]);
+        Held::default().output(&backlog, SHORT + 1, 0);
+        assert_eq!(ends(), [false, false, true]);
+        (0..2000).for_each(|_| Held::default().output(&backlog, 2 * SMALL, 0));
+        assert_eq!(ends(), [false, true, true]);
     }
 
     #[test]

@@ -219,7 +219,7 @@ impl<'b> Frames<'_, 'b> {
                 self.client.count_logins(self.wire);
             }
             let is_enough = self.most == Most::Few && self.asked.requests.len() >= FEW_WRITES;
-            if !goes_on || is_enough || shared.backlog.is_short() && self.wire.has_large_output() {
+            if !goes_on || is_enough || shared.backlog.ends_batch(self.wire.conn.buffer().len()) {
                 break;
             }
             let answer = self.wire.conn.buffer().len().saturating_sub(answered);
