@@ -32,6 +32,8 @@ impl Client {
     /// that have arrived in the socket since the last call.
     pub fn heard(&self) -> Time {
         let unreceived = self.unreceived();
+        // Bytes go from the socket to the task, and only then get their time. Looking in this order misses none.
+        let is_receiving = self.is_receiving.load(Ordering::Acquire);
         let Some(mut wire) = self.wire_soon() else {
             return self.shared.clock.time();
         };
@@ -41,10 +43,18 @@ impl Client {
         if is_new || unreceived >= CLOGGED {
             heard = heard.max(self.alive_behind_unreceived(&mut wire, is_new));
         }
+        if is_receiving && self.may_have_sent_after(heard) {
+            heard = self.shared.clock.time();
+        }
         self.note_download(&mut wire);
         heard = heard.max(wire.download.last_sign());
         wire.unreceived = (heard, unreceived);
         heard
+    }
+
+    fn may_have_sent_after(&self, time: Time) -> bool {
+        let arrived = since_arrival(&self.socket).and_then(|ago| self.time_before(ago));
+        arrived.is_none_or(|at| at > time + COARSE)
     }
 
     /// Notes when the client last took a part of a long answer. The system tells that only until later bytes are delivered.

@@ -257,9 +257,7 @@ impl Serve {
                 };
             }
             ready!(self.poll_pass(cx))?;
-            self.client.is_receiving.store(true, Ordering::Release);
             let received = self.poll_receive(cx, left);
-            self.client.is_receiving.store(false, Ordering::Release);
             if received.is_pending() && self.unhandled.is_none() {
                 self.client.end_looks();
             }
@@ -404,7 +402,8 @@ impl Serve {
         {
             return Poll::Ready(Ok(()));
         }
-        READ.with_borrow_mut(|buffer| {
+        self.client.is_receiving.store(true, Ordering::Release);
+        let polled = READ.with_borrow_mut(|buffer| {
             let buffer = match self.busyness.is_on_trial() {
                 true => &mut buffer[..TRIAL],
                 false => &mut buffer[..READ_BUFFER.min(self.most_to_receive())],
@@ -431,7 +430,9 @@ impl Serve {
                 Protocol::Plain => self.take(bytes, now),
                 Protocol::Tls | Protocol::Either => self.take_with_tls(bytes, now),
             })
-        })
+        });
+        self.client.is_receiving.store(false, Ordering::Release);
+        polled
     }
 
     /// Handles requests, and keeps those that have to wait.
