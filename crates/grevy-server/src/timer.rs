@@ -65,7 +65,8 @@ pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
     driver.pulse.beat(shared.clock.time());
     let mut watch_limit = WatchLimit::new(process::memory_limit());
     loop {
-        match shared.backlog.needs_care() || watch_limit.is_near(&shared) {
+        let are_watches_near = watch_limit.note_growth(&shared);
+        match are_watches_near || shared.backlog.needs_care() {
             true => tokio::time::sleep(BEAT / 10).await,
             false => drop(tokio::time::timeout(BEAT, shared.backlog.line_forms()).await),
         }

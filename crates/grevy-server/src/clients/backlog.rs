@@ -30,7 +30,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// While memory is short, a client gets no more answers once this many bytes wait for it. Answers
+/// While memory is short, a batch of answers ends at this many bytes at the latest. Answers
 /// that are shorter together never wait in line.
 pub const LARGE_OUTPUT: usize = 64 << 10;
 /// Bytes of one client's output from which on writers wait for it. At eight times as much, events get it cut off.

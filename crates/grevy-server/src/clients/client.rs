@@ -23,7 +23,7 @@ mod upload;
 pub use serve::Serve;
 pub use tls::Protocol;
 
-use crate::clients::backlog::{Held, LARGE_OUTPUT};
+use crate::clients::backlog::Held;
 use crate::clients::intake::Intake;
 use crate::clients::shared::Shared;
 use crate::clients::socket_memory::{Buffers, Output};
@@ -68,7 +68,7 @@ pub struct Client {
     buffered: AtomicUsize,
     /// When the task next looks for [pings], in µs on the server's clock.
     next_look: AtomicU64,
-    /// Whether the task is taking bytes from the socket, which do not count as progress yet.
+    /// Whether the task is taking bytes from the socket, which do not count as progress or as heard yet.
     is_receiving: AtomicBool,
     /// Number of things that other threads have to do before more frames are handled; see
     /// [`Client::resume`].
@@ -232,11 +232,6 @@ impl Wire {
 
     fn weigh_under_way(&self, intake: &Intake) -> usize {
         intake.weigh(self.conn.weight_under_way(), self.conn.bytes_under_way())
-    }
-
-    /// Whether so much output waits that no more should be added while memory is short.
-    fn has_large_output(&mut self) -> bool {
-        self.conn.buffer().len() > LARGE_OUTPUT
     }
 
     /// Sends as much as a socket without TLS takes.

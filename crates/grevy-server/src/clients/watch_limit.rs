@@ -41,8 +41,8 @@ impl WatchLimit {
         }
     }
 
-    /// Whether the watches have just grown, and could far exceed the limit within a quarter of a second.
-    pub(crate) fn is_near(&mut self, shared: &Shared) -> bool {
+    /// Notes the size of the watches. Returns whether these have just grown, and could soon be far beyond the limit.
+    pub(crate) fn note_growth(&mut self, shared: &Shared) -> bool {
         let bytes = shared.watches.with(|table| table.bytes());
         let growth = bytes.saturating_sub(std::mem::replace(&mut self.last_seen, bytes));
         let now = shared.clock.time();

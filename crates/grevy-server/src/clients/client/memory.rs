@@ -210,7 +210,7 @@ impl Client {
 
     /// Counts long answers at once: other connections may have their turn before these are sent.
     pub(super) fn account_long(&self, wire: &mut Wire) {
-        if wire.has_large_output() || wire.conn.bytes_expected() > LARGE_OUTPUT {
+        if wire.conn.buffer().len().max(wire.conn.bytes_expected()) > LARGE_OUTPUT {
             self.account(wire);
         }
     }

@@ -125,7 +125,7 @@ impl Queue {
         exceeds(self.len, limit) || self.share().is_some_and(|it| exceeds(self.copied(), it))
     }
 
-    /// Most bytes of copies while this queue is in the crowd. A DIFF always fits.
+    /// Most bytes of copies while this queue is in the crowd. The least share has room for a usual DIFF.
     fn share(&self) -> Option<usize> {
         let room = self.budget.lag_of_all().max(self.limit());
         let queues = self.place_in_crowd.as_ref()?.weak_count();
