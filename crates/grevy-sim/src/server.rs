@@ -715,22 +715,3 @@ pub(crate) fn log_name(path: &std::path::Path) -> Option<i64> {
     }
     crate::model::log_file::zxid_in_name(path.file_name()?.to_str()?)
 }
-
-/// Returns the last zxid in the logs and snapshots on a disk.
-pub(crate) fn last_on_disk(disk: &MemDisk) -> i64 {
-    let files = disk.files();
-    let last = |(path, _): &(std::path::PathBuf, u64)| {
-        if path.starts_with(SET_ASIDE) {
-            return None;
-        }
-        let name = path.file_name()?.to_str()?;
-        if let Some(zxid) = name.strip_prefix("snapshot.") {
-            let zxid = zxid.split('.').next()?;
-            return i64::from_str_radix(zxid, 16).ok();
-        }
-        log_name(path)?;
-        let (records, _) = crate::model::log_file::records(&disk.content(path)?);
-        Some(records.last()?.zxid)
-    };
-    files.iter().filter_map(last).max().unwrap_or(-1)
-}

@@ -168,6 +168,14 @@ impl MemDisk {
         Self(Arc::new(Mutex::new(copy)))
     }
 
+    /// Whether a file of [`MemDisk::durable`] passes the test, which gets its path and content. Copies nothing,
+    /// and begins with the last name. The test must not use this disk.
+    pub fn any_durable(&self, mut test: impl FnMut(&Path, &[u8]) -> bool) -> bool {
+        let state = self.state();
+        let mut files = state.durable_names.iter().rev();
+        files.any(|(path, &id)| test(path, state.inodes[id].durable()))
+    }
+
     /// All files and their lengths.
     pub fn files(&self) -> Vec<(PathBuf, u64)> {
         let state = self.state();

@@ -63,10 +63,10 @@ fn line(
     owner: i64,
     out: &mut String,
 ) {
-    let data = data.map(|data| data.iter().map(|b| format!("{b:02x}")).collect::<String>());
+    let data = data.map_or_else(|| "None".to_owned(), |it| format!("Some(\"{}\")", hex(it)));
     let _ = writeln!(
         out,
-        "{path} {data:?} {acl:?} c{} m{} p{} ctime{} mtime{} v{} cv{} av{} owner{owner:x} n{}",
+        "{path} {data} {acl:?} c{} m{} p{} ctime{} mtime{} v{} cv{} av{} owner{owner:x} n{}",
         stat.czxid,
         stat.mzxid,
         stat.pzxid,
@@ -77,4 +77,15 @@ fn line(
         stat.aversion,
         stat.num_children
     );
+}
+
+/// Writes bytes as hexadecimal digits. With `format!`, this took a fifth of a simulation's time.
+fn hex(bytes: &[u8]) -> String {
+    const DIGITS: &[u8; 16] = b"0123456789abcdef";
+    let mut text = vec![0; 2 * bytes.len()];
+    for (at, byte) in bytes.iter().enumerate() {
+        text[2 * at] = DIGITS[usize::from(byte >> 4)];
+        text[2 * at + 1] = DIGITS[usize::from(byte & 15)];
+    }
+    String::from_utf8(text).expect("digits are ASCII")
 }

@@ -49,9 +49,13 @@ fn record(bytes: &[u8], at: usize) -> Option<Record> {
 
 fn adler32(bytes: &[u8]) -> u32 {
     let (mut low, mut high) = (1u32, 0u32);
-    for &byte in bytes {
-        low = (low + u32::from(byte)) % 65_521;
-        high = (high + low) % 65_521;
+    // The sums of so many bytes cannot overflow.
+    for chunk in bytes.chunks(4096) {
+        for &byte in chunk {
+            low += u32::from(byte);
+            high += low;
+        }
+        (low, high) = (low % 65_521, high % 65_521);
     }
     (high << 16) | low
 }

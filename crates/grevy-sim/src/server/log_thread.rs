@@ -1,9 +1,10 @@
 //! The thread that writes the log, like `log_thread` in the server.
 
 use super::upkeep::Tending;
-use super::{Run, Server, Task, last_on_disk};
+use super::{Run, Server, Task};
 use crate::builder::Builder;
 use crate::checkers::p25;
+use crate::checkers::p27;
 use crate::planted::Bug;
 use crate::world::Context;
 use grevy_node::Time;
@@ -609,8 +610,7 @@ impl Server {
     /// P27: transactions that were reported as durable survive the worst power cut.
     fn check_durable(&mut self, ctx: &mut Context, zxid: Zxid) {
         ctx.counts.check("P27");
-        let last = last_on_disk(&self.disk.durable());
-        if last < zxid.0 {
+        if let Some(last) = p27::ends_before(&self.disk, zxid.0) {
             let what = format!(
                 "s{}: {zxid} was reported durable, but a power cut could leave {last:x} as the \
                  last record in the logs",
