@@ -1,6 +1,7 @@
 """Servers that may use only 256 MiB, beside clients and other servers that would fill more."""
 
 import contextlib
+import functools
 import socket
 
 import pytest
@@ -134,3 +135,21 @@ def test_an_observer_whose_disk_hangs_leaves_before_its_memory_is_full(new_ensem
     wait_until(lambda: "more than 64 MiB of transactions wait" in ensemble[4].log_tail(), "the observer has left")
     assert memory(ensemble[4], "VmHWM") < 128 * MIB
     ensemble.kill(4)
+
+
+@pytest.mark.alone
+@pytest.mark.timeout(300)
+def test_a_voter_behind_a_slower_link_joins_beside_a_bulk_writer(new_ensemble, network):
+    ensemble = small_ensemble(functools.partial(new_ensemble, network=network))
+    ensemble.kill(1)
+    with connected(ensemble.port(2)) as wire:
+        for number in range(60):
+            wire.ok(Op.CREATE, records.create(f"/{number}", VALUE))
+        network.narrow(20_000_000, (2, 1))
+        ensemble.spawn(1)
+        for _ in range(100):
+            for _ in range(10):
+                wire.ok(Op.SET_DATA, SET_LARGE)
+            if ensemble[1].serves():
+                return
+    pytest.fail("the voter has not joined while 1 GB was written")

@@ -3,6 +3,7 @@
 //! A quorum needs only its quickest members. Busy writers would leave a slower follower further and further behind,
 //! until it is disconnected with all its clients. So the leader and its learners slow these writers down for a moment.
 //! A voter that stands still or is far too slow is waited for only when it is close to being disconnected.
+//! A voter that joins would have to start again and again, so it is waited for once its queue is long.
 //!
 //! Followers report what they have applied. Their acknowledgements alone would not do: a follower whose syncs take
 //! long acknowledges late, and still keeps up. Java followers do not report, so the shell asks them.
@@ -67,6 +68,8 @@ pub(crate) struct Pace {
     /// The last report of each follower of this leader: its last applied transaction, and the time of arrival.
     reports: BTreeMap<LinkId, (Zxid, Time)>,
     java: BTreeMap<LinkId, JavaProgress>,
+    /// The last time at which each joining learner with a long queue made progress.
+    joining: BTreeMap<LinkId, Time>,
     /// The next beat, while this server slows down.
     beat: Option<Time>,
     /// The end of slowing down, unless the leader asks again.
@@ -146,6 +149,7 @@ impl Pace {
             self.marks.pop_front();
         }
         self.reports.retain(|_, (_, at)| now - *at <= SILENCE);
+        self.joining.retain(|_, at| now - *at <= PATIENCE);
     }
 
     /// Returns the oldest mark behind `zxid`.
@@ -176,6 +180,11 @@ impl Pace {
     fn waits_for_java(&self, now: Time, link: LinkId) -> bool {
         let told = self.java.get(&link);
         told.is_some_and(|it| it.lags && now - it.at <= PATIENCE)
+    }
+
+    /// Whether the learner at this link works off the long queue of its join, and still lacks much behind `synced`.
+    fn waits_for_joining(&self, link: LinkId, synced: Zxid) -> bool {
+        self.joining.contains_key(&link) && self.cost_behind(synced) >= WINDOW
     }
 
     /// The cost of the recent transactions behind `applied`.
@@ -223,6 +232,11 @@ impl Node {
         if !self.slows_writers() {
             self.wait_for_followers(now);
         }
+    }
+
+    /// Reports that the learner at this link takes its history, while so much waits behind that the join may fail.
+    pub fn join_lags(&mut self, now: Now, link: LinkId) {
+        self.pace.joining.insert(link, now.time);
     }
 
     /// Whether busy writers should get little done for the moment, so that a follower catches up. Meanwhile,
@@ -308,6 +322,7 @@ impl Node {
         let lagging = learners.find(|it| {
             pace.waits_for(now, it.link, it.acked)
                 || pace.waits_for_java(now, it.link)
+                || pace.waits_for_joining(it.link, it.acked)
                 || !it.observer && pace.is_critical(it.acked, most_lag)
         });
         lagging?.server

@@ -220,3 +220,25 @@ fn an_answer_from_another_epoch_slows_nobody_down() {
     busy.tell_applied(Zxid(7));
     assert_eq!(busy.slowed_after(0), 0);
 }
+
+#[test]
+fn writers_wait_for_a_join_that_lags_as_long_as_it_makes_progress() {
+    let mut busy = Busy::new(|cluster| cluster.sync_limit = 120);
+    let make_progress = |busy: &mut Busy| {
+        busy.cluster.call(busy.leader, |node, now, _, _| {
+            for learner in node.peer().learner_reports() {
+                node.join_lags(now, learner.link);
+            }
+        });
+        busy.write(10);
+    };
+    busy.cluster.behind.insert(OBSERVER);
+    make_progress(&mut busy);
+    assert_eq!(busy.slowed_after(0), 0, "all voters have caught up");
+    busy.cluster.behind.insert(busy.follower);
+    for _ in 0..4 {
+        make_progress(&mut busy);
+        assert_eq!(busy.slowed_after(3900), 2);
+    }
+    assert_eq!(busy.slowed_after(200), 0);
+}

@@ -61,6 +61,11 @@ impl Events for Driver {
         self.with_node(|node, clients| node.link_flows(now, clients, link));
     }
 
+    fn join_lags(&self, link: LinkId) {
+        let now = self.clock.now();
+        self.with_node(|node, _| node.join_lags(now, link));
+    }
+
     fn snapshot_received(&self, link: LinkId, received: Received) {
         let now = self.clock.now();
         self.with_peers(|peers| {

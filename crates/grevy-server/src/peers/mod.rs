@@ -89,6 +89,8 @@ pub trait Events: Send + Sync {
     fn link_packets(&self, link: LinkId, accepted: Option<LearnerPort>, packets: Vec<Packet>);
     /// A long packet is still arriving on a known link, or a learner keeps taking its snapshot.
     fn link_flows(&self, _link: LinkId) {}
+    /// A learner takes its history, while so much waits behind that the join may fail.
+    fn join_lags(&self, _link: LinkId) {}
     /// The snapshot after a SNAP packet was received completely.
     fn snapshot_received(&self, link: LinkId, received: Received);
     /// There was no room for a leader's snapshot, with these words.

@@ -6,6 +6,7 @@
 
 use super::queue::{Front, Queue};
 use super::snapshot_out;
+use crate::peers::Events;
 use crate::peers::connect::SHORTEST_SILENCE;
 use crate::wire::Writer;
 use grevy_proto::Zxid;
@@ -23,11 +24,8 @@ use tokio::time::Instant;
 const LINGER: Duration = Duration::from_secs(1);
 /// Time after which Linux gives up undelivered bytes by itself.
 const USUAL_DELIVERY: Duration = Duration::from_secs(15 * 60);
-/// Least time between two reports that a snapshot makes progress.
+/// Least time between two reports that a join makes progress.
 const PROGRESS: Duration = Duration::from_millis(100);
-
-/// Tells the node that the other end takes a snapshot.
-type Flows<'a> = &'a (dyn Fn() + Sync);
 
 /// A connection, which all threads share.
 #[derive(Debug)]
@@ -55,6 +53,8 @@ struct Out {
     is_ending: bool,
     /// The bytes that were dropped because the queue was too long. The link then ends.
     dropped: Option<usize>,
+    /// The last time at which the node was told that the join lags.
+    told: Option<Instant>,
 }
 
 impl Out {
@@ -233,16 +233,21 @@ impl Link {
         &self,
         store: &Store,
         max_item: usize,
-        flows: Flows<'_>,
+        events: &dyn Events,
     ) -> io::Error {
         loop {
-            if let Err(error) = self.send_all(store, max_item, flows).await {
+            if let Err(error) = self.send_all(store, max_item, events).await {
                 return error;
             }
         }
     }
 
-    async fn send_all(&self, store: &Store, max_item: usize, flows: Flows<'_>) -> io::Result<()> {
+    async fn send_all(
+        &self,
+        store: &Store,
+        max_item: usize,
+        events: &dyn Events,
+    ) -> io::Result<()> {
         let (sent, is_ending) = {
             let mut out = self.out.lock();
             out.check()?;
@@ -265,10 +270,11 @@ impl Link {
                 // A learner is silent until UPTODATE has arrived behind a long queue. Only a reader empties a full socket.
                 if !self.dialled {
                     self.hear();
+                    self.tell_of_lag(events);
                 }
             }
             Sent::UpTo(zxid) => {
-                self.send_snapshot(store, zxid, max_item, flows).await?;
+                self.send_snapshot(store, zxid, max_item, events).await?;
                 self.out.lock().is_streaming = false;
             }
         }
@@ -280,7 +286,7 @@ impl Link {
         store: &Store,
         zxid: Zxid,
         max_item: usize,
-        flows: Flows<'_>,
+        events: &dyn Events,
     ) -> io::Result<()> {
         let mut chunks = snapshot_out::read(store.clone(), zxid, max_item)?;
         let mut told = Instant::now();
@@ -298,7 +304,8 @@ impl Link {
                         self.hear();
                         if told.elapsed() >= PROGRESS {
                             told = Instant::now();
-                            flows();
+                            events.link_flows(self.id);
+                            self.tell_of_lag(events);
                         }
                     }
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -307,6 +314,16 @@ impl Link {
             }
         }
         Ok(())
+    }
+
+    /// Tells the node if the learner's join lags. Call this only when the learner has taken bytes.
+    fn tell_of_lag(&self, events: &dyn Events) {
+        let mut out = self.out.lock();
+        if out.queue.join_lags() && out.told.is_none_or(|at| at.elapsed() >= PROGRESS) {
+            out.told = Some(Instant::now());
+            drop(out);
+            events.join_lags(self.id);
+        }
     }
 
     /// Notes that something came from the other end.

@@ -45,8 +45,11 @@ pub(super) struct Queue {
     /// The part of these that other queues may share.
     shared: usize,
     open: Open,
-    /// Whether a snapshot has raised the limit.
-    is_behind_snapshot: bool,
+    /// Whether a snapshot or missed transactions have raised the limit.
+    is_catching_up: bool,
+    /// Whether further missed transactions will come.
+    is_in_diff: bool,
+    join_lags: bool,
     /// Bytes of the largest huge packet since the queue was last empty. Only a high `jute.maxbuffer` allows such packets.
     largest: usize,
 }
@@ -111,10 +114,15 @@ impl Queue {
 
     /// Most bytes that a live server would leave unread.
     pub fn limit(&self) -> usize {
-        match self.is_behind_snapshot {
+        match self.is_catching_up {
             true => self.budget.lag_behind_snapshot(),
             false => self.budget.lag(),
         }
+    }
+
+    /// Whether half of the usual limit has gathered behind the learner's history, and the queue has been long ever since.
+    pub fn join_lags(&self) -> bool {
+        self.join_lags
     }
 
     /// Whether the other end counts as lost.
@@ -158,6 +166,10 @@ impl Queue {
         match *packet {
             Packet::Proposal { zxid, .. } if keeps => self.open.add(zxid, len),
             Packet::Commit(zxid) => self.open.commit(zxid),
+            Packet::Diff(_) | Packet::Trunc(_) => {
+                (self.is_catching_up, self.is_in_diff) = (true, true)
+            }
+            Packet::NewLeader { .. } => self.is_in_diff = false,
             _ => {}
         }
         if self.len == 0 {
@@ -167,6 +179,7 @@ impl Queue {
             self.largest = self.largest.max(len);
         }
         self.len += len;
+        self.join_lags |= self.is_catching_up && self.len > self.budget.lag() / 2;
         self.recount();
     }
 
@@ -210,7 +223,7 @@ impl Queue {
     /// Adds the body of a snapshot.
     pub fn push_snapshot(&mut self, zxid: Zxid) {
         self.pieces.push_back(Piece::Snapshot(zxid));
-        self.is_behind_snapshot = true;
+        self.is_catching_up = true;
     }
 
     /// Returns the next thing to send.
@@ -235,14 +248,15 @@ impl Queue {
     pub fn advance(&mut self, bytes: usize) {
         self.sent += bytes;
         self.len -= bytes;
+        self.join_lags &= self.len >= LONG;
         self.recount();
         if matches!(self.pieces.front(), Some(Piece::Bytes(first)) if first.len() == self.sent) {
             self.pop();
         }
         // The usual limit must leave room for new packets.
-        if self.is_behind_snapshot && self.len <= self.budget.lag() / 2 {
+        if self.is_catching_up && !self.is_in_diff && self.len <= self.budget.lag() / 2 {
             let is_snapshot = |piece: &Piece| matches!(piece, Piece::Snapshot(_));
-            self.is_behind_snapshot = self.pieces.iter().any(is_snapshot);
+            self.is_catching_up = self.pieces.iter().any(is_snapshot);
         }
     }
 
@@ -339,6 +353,39 @@ mod tests {
         }
         sent.extend(send(&mut queue, usize::MAX));
         assert!(sent == expected && queue.len() == 0);
+    }
+
+    #[test]
+    fn missed_transactions_raise_the_limit_until_most_of_them_are_sent() {
+        for first in [Packet::Diff(Zxid(1)), Packet::Trunc(Zxid(1))] {
+            let mut queue = small();
+            queue.push(&first);
+            send(&mut queue, usize::MAX);
+            inform(&mut queue, 100, MIB);
+            let (zxid, config) = (Zxid(1), Default::default());
+            queue.push(&Packet::NewLeader { zxid, config });
+            assert!(!queue.is_too_long());
+            send(&mut queue, 70 * MIB);
+            assert_eq!(queue.limit(), 64 * MIB);
+        }
+    }
+
+    #[test]
+    fn a_join_lags_from_half_of_the_usual_limit_until_the_queue_is_short() {
+        let mut queue = small();
+        queue.push_snapshot(Zxid(1));
+        queue.pop();
+        for (added, sent, lags) in [
+            (32, 0, false),
+            (1, 0, true),
+            (0, 30, true),
+            (0, 2, false),
+            (40, 0, false),
+        ] {
+            inform(&mut queue, added, MIB);
+            send(&mut queue, sent * MIB);
+            assert_eq!(queue.join_lags(), lags, "{} bytes", queue.len());
+        }
     }
 
     #[test]

@@ -59,10 +59,9 @@ impl Task {
             .saturating_mul(2)
             .saturating_add(4096);
         let events = self.events.clone();
-        let flows = || events.link_flows(link.id());
         let ended = tokio::select! {
             error = self.receive(&mut reader) => error,
-            error = link.keep_sending(&store, max_item, &flows) => error,
+            error = link.keep_sending(&store, max_item, &*events) => error,
             () = link.linger() => io::ErrorKind::TimedOut.into(),
         };
         self.links.remove(link.id());
