@@ -437,10 +437,13 @@ def test_a_follower_that_stood_still_says_so_when_it_loses_its_leader(new_ensemb
     ensemble.await_serving()
 
 
-def test_a_survivor_far_behind_a_small_tree_keeps_its_clients(new_ensemble):
+@pytest.mark.parametrize("memory", ["256M", "4G"])
+def test_a_survivor_far_behind_a_small_tree_keeps_its_clients(new_ensemble, memory):
     """The follower lacks more than its socket holds, and more than the new leader has in memory."""
-    ensemble = new_ensemble("grevy", "grevy", "grevy", config=CONFIG | {"tickTime": "10000"}).start()
-    leader = ensemble.await_leader()
+    ensemble = new_ensemble("grevy", "grevy", "grevy", config=CONFIG | {"tickTime": "10000"})
+    for server in ensemble.servers.values():
+        server.environment = {"GREVY_MEMORY": memory}
+    leader = ensemble.start().await_leader()
     ensemble.await_serving()
     late = next(sid for sid in ensemble.ids if sid != leader)
     writer, held = (open_session(ensemble.port(sid)) for sid in (leader, late))
@@ -448,7 +451,7 @@ def test_a_survivor_far_behind_a_small_tree_keeps_its_clients(new_ensemble):
     ensemble.await_same()
     ensemble.pause(late)
     try:
-        for data in [bytes(50_000)] * 500 + [b"last"] * 600:
+        for data in [bytes(80_000)] * 500 + [b"last"] * 600:
             writer.ok(Op.SET_DATA, records.set_data("/node-0", data))
         ensemble.kill(leader)
     finally:

@@ -81,7 +81,7 @@ impl Budget {
         self.part(4).clamp(64 * MIB, grevy_zab::MOST_LAG)
     }
 
-    /// Transactions that wait behind a snapshot. The learner has to start again if there are more.
+    /// Transactions that wait behind a snapshot, or in and behind a DIFF. The learner has to start again if there are more.
     pub(crate) fn lag_behind_snapshot(self) -> usize {
         self.part(2).clamp(self.lag(), 1024 * MIB)
     }
@@ -91,9 +91,14 @@ impl Budget {
         self.part(4)
     }
 
-    /// Transactions that are read from the log for a learner. They must fit into the [lag](Self::lag) beside newer ones.
+    /// Transactions that are read from the log for a learner.
     pub(crate) fn read_back(self) -> usize {
         self.lag() / 4
+    }
+
+    /// Like [`Budget::read_back`], for a voter that would lose its clients by a snapshot. More would keep all clients waiting for too long.
+    pub(crate) fn read_back_for_survivor(self) -> usize {
+        (self.lag_behind_snapshot() / 8 * 3).min(64 * MIB)
     }
 
     /// Data of the writes under way from this server's clients, on the slowest disk. Each server holds those of all others, too.

@@ -377,6 +377,17 @@ impl Store {
         until: Zxid,
         max_bytes: u64,
     ) -> Result<Option<Entries>, DiskError> {
+        self.read_log_within(after, until, max_bytes, usize::MAX)
+    }
+
+    /// Like [`Store::read_log`]; also `None` if there are more than `max_count` transactions.
+    pub fn read_log_within(
+        &self,
+        after: Zxid,
+        until: Zxid,
+        max_bytes: u64,
+        max_count: usize,
+    ) -> Result<Option<Entries>, DiskError> {
         let _reading = self.readers.begin(after);
         let range = log::Range {
             after,
@@ -385,7 +396,7 @@ impl Store {
             max_bytes,
         };
         let max_entry = self.options.log.max_entry;
-        log::read_range(&*self.disk, &self.dirs.logs(), max_entry, range)
+        log::read_range(&*self.disk, &self.dirs.logs(), max_entry, max_count, range)
     }
 
     /// Copies the transactions after `after` up to `until`, for a backup: as many as fit into

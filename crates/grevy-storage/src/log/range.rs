@@ -28,18 +28,20 @@ pub(crate) struct Range<'a> {
 }
 
 /// Reads the transactions of a range, each following the one before. `None` if the files in `dir`
-/// do not show that, or if the entries exceed a limit. `max_entry`: most bytes of one entry.
+/// do not show that, or if the entries exceed a limit. `max_entry`: most bytes of one entry. `max_count`: most entries.
 pub(crate) fn read(
     disk: &dyn Disk,
     dir: &Path,
     max_entry: usize,
+    max_count: usize,
     range: Range<'_>,
 ) -> Result<Option<Entries>, DiskError> {
     let mut bytes = 0;
     let mut entries = Entries::new();
     let walked = walk(disk, dir, range, &mut None, &mut |zxid, entry| {
         bytes += entry.len() as u64;
-        let fits = entry.len() <= max_entry && bytes <= range.max_bytes;
+        let fits =
+            entry.len() <= max_entry && bytes <= range.max_bytes && entries.len() < max_count;
         if fits {
             entries.push((zxid, entry.into()));
         }

@@ -20,6 +20,8 @@ use tracing::{info, warn};
 /// Least limit for reading back, in bytes, however small the snapshot is. A learner that is sent a
 /// snapshot has to disconnect its clients.
 const MIN_READ: u64 = 4 << 20;
+/// Bytes of a short transaction. Such transactions take three times their size in memory, so a survivor gets no more of them than others.
+const SHORT_ENTRY: usize = 64;
 
 /// The reason why a history could not be rewritten.
 #[derive(Debug)]
@@ -191,12 +193,13 @@ pub(super) fn read(shared: &Arc<Shared>, link: LinkId, after: Zxid, until: Zxid)
     std::thread::Builder::new()
         .name("read-log".to_owned())
         .spawn(move || {
-            let most = Budget::default().read_back() as u64;
+            let budget = Budget::default();
             let limit = match shared.node.may_hold_clients(link) {
-                true => most,
-                false => read_limit(&shared).min(most),
+                true => budget.read_back_for_survivor() as u64,
+                false => read_limit(&shared).min(budget.read_back() as u64),
             };
-            let found = shared.store.read_log(after, until, limit);
+            let count = budget.read_back() / SHORT_ENTRY;
+            let found = shared.store.read_log_within(after, until, limit, count);
             let entries = found.unwrap_or_else(|error| {
                 warn!("cannot read the log back for a learner: {error}");
                 None
