@@ -2,6 +2,7 @@
 
 import contextlib
 import re
+import socket
 import time
 
 import pytest
@@ -10,7 +11,7 @@ from harness import records
 from harness.contents import open_session
 from harness.disks import Shim
 from harness.waiting import wait_until
-from harness.wire import Op, Wire
+from harness.wire import Op, Wire, read_session
 from test_ensemble_scenes import log_from_now
 
 QUICK = {"tickTime": "400", "syncLimit": "5"}
@@ -31,16 +32,42 @@ def address_of(wire):
     return "{}:{}".format(*wire.sock.getsockname())
 
 
-def test_a_server_that_keeps_pausing_ends_only_the_dead_session(new_server):
+@pytest.mark.parametrize("woken", [3, 1], ids=["leader", "follower"])
+def test_a_handshake_that_its_client_gave_up_leaves_the_newer_connection_alone(new_ensemble, woken):
+    ensemble = new_ensemble(*THREE, config={"tickTime": "10000"}).start_led_by(3)
+    with open_session(ensemble.port(2)) as client:
+        with frozen(ensemble[woken]), Wire(ensemble.port(woken)) as given_up:
+            given_up.send_frame(records.connect(session=client.session.id, password=client.session.password))
+            # Handshakes become stale after a second.
+            time.sleep(1.1)
+            given_up.sock.shutdown(socket.SHUT_WR)
+            ensemble.resume(woken)
+            answers = given_up.receive_end()
+        client.ok(Op.SET_DATA, records.set_data("/"))
+        assert answers == []
+
+
+def test_a_handshake_that_waited_for_a_frozen_server_is_answered(new_server):
+    server = new_server(kind="grevy").start()
+    with Wire(server.port) as first, Wire(server.port) as second:
+        first.connect(timeout=40_000)
+        with frozen(server):
+            second.send_frame(records.connect(session=first.session.id, password=first.session.password))
+            time.sleep(1.1)
+        assert read_session(second.receive_frame()).id == first.session.id
+
+
+@pytest.mark.parametrize("running", [0.6, 0.2])
+def test_a_server_that_keeps_pausing_ends_only_the_dead_session(new_server, running):
     server = new_server(kind="grevy", config={"tickTime": "1000"}).start()
     with Wire(server.port) as live, Wire(server.port) as dead:
         live.connect(timeout=4000)
         dead.connect(timeout=2000)
-        for _ in range(12):
+        for _ in range(round(7 / running)):
             with frozen(server):
                 time.sleep(1.1)
             live.ok(Op.EXISTS, records.path_and_watch("/"))
-            time.sleep(0.6)
+            time.sleep(running)
             if EXPIRED in server.log_tail():
                 break
         assert re.findall(f"{EXPIRED} at (\\S+)", server.log_tail()) == [address_of(dead)]

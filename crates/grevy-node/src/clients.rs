@@ -27,6 +27,11 @@ pub trait Clients {
         self.with(client, |c| c.heard())
     }
 
+    /// Ends the connection if its handshake has waited long, and the client has hung up. Returns whether the connection is over.
+    fn drops_stale(&self, client: ClientId) -> bool {
+        self.with(client, |c| c.closing().is_some()) != Some(false)
+    }
+
     /// Whether much output piles up although the client reads. Writers that cause events for such a client are
     /// slowed down.
     fn lags(&self, _client: ClientId) -> bool {

@@ -51,6 +51,7 @@ mod routes;
 mod service;
 mod sessions;
 mod shell;
+mod signs;
 mod slow_watchers;
 mod snapshots;
 mod stopping;

@@ -46,6 +46,8 @@ pub(crate) fn run_of(session: SessionId) -> SessionId {
 #[derive(Debug)]
 pub(crate) struct LocalSessions {
     pub clock: SessionClock,
+    /// The last time at which the service ended.
+    pub unserved_since: Time,
     /// Number of sessions that this run of the server has opened.
     opened: u32,
     /// Sessions whose clients have asked for their end, while earlier requests are unanswered.
@@ -63,6 +65,7 @@ impl LocalSessions {
     pub fn new(tick: Duration) -> Self {
         Self {
             clock: SessionClock::new(tick),
+            unserved_since: Time(0),
             opened: 0,
             closing: BTreeSet::new(),
             upgrading: BTreeMap::new(),
@@ -183,8 +186,6 @@ impl Node {
             return self.local.waiting.push(ask);
         }
         if !self.peer.leads() {
-            // The wait for the leader must not use up the rest of the timeout.
-            self.local.clock.heard(ask.session, now.time);
             // A master must learn where the session is, and so must a leader that got its upgrade on another route.
             return self.resume_later(ask, !self.peer.has_observer_masters());
         }
@@ -203,11 +204,11 @@ impl Node {
         self.local.waiting.clear();
     }
 
-    /// Renews the timeouts of local sessions under a new leader, and serves the clients that
-    /// waited.
+    /// Gives local sessions more time as the service begins again, and serves the clients that waited.
     pub(crate) fn restart_local(&mut self, now: Now, tree: &Tree, clients: &impl Clients) {
-        let own: Vec<_> = self.local.clock.timeouts().collect();
-        self.local.clock.restart(own.into_iter(), now.time);
+        let absence = now.time - self.local.unserved_since;
+        let heard = |client| clients.last_frame(client);
+        self.local.clock.go_on_after(absence, now.time, &heard);
         for ask in core::mem::take(&mut self.local.waiting) {
             self.open_session(now, tree, clients, ask);
         }

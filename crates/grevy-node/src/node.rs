@@ -39,6 +39,7 @@ use crate::reports::PlainLeader;
 use crate::routes::Routes;
 use crate::session_clock::SessionClock;
 use crate::sessions::Resuming;
+use crate::signs::Sign;
 use crate::slow_watchers::SlowWatchers;
 use crate::stopping::Stopping;
 use crate::tally::Tally;
@@ -164,14 +165,14 @@ pub struct Node {
     pub(crate) reported: Time,
     /// The time from which on this learner reports without waiting for a ping.
     pub(crate) ping_overdue: Time,
-    /// The sessions of such reports that the next answer repeats, with their timeouts.
-    pub(crate) reported_unasked: BTreeMap<SessionId, i32>,
+    /// The signs in such reports that the next answer repeats.
+    pub(crate) reported_unasked: BTreeMap<SessionId, Sign>,
     pub(crate) plain_leader: PlainLeader,
     /// The epoch in which this server last began to serve.
     pub(crate) served_in: Option<Epoch>,
     pub(crate) expiry: Expiry,
     /// Further sessions to report: heard since then, and not attached to a connection here.
-    pub(crate) also_heard: Vec<(SessionId, i32)>,
+    pub(crate) also_heard: Vec<Sign>,
     /// At a leader: when each learner last reported the sessions that it heard.
     pub(crate) reports: BTreeMap<LinkId, Time>,
     /// The low part of the last session id that this server gave out.

@@ -9,6 +9,7 @@ use crate::clients::Clients;
 use crate::link_delay::PROBE;
 use crate::node::{Node, millis};
 use crate::reports::PlainLeader;
+use crate::signs::Sign;
 use crate::time::{Now, Time};
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -217,7 +218,8 @@ impl Node {
             return self.revalidated(now, clients, session, valid);
         };
         if valid {
-            self.also_heard.push((session, asked.timeout));
+            self.also_heard
+                .push(Sign::new(session, millis(asked.timeout), now.time));
             self.revalidations
                 .expect_reports(now.time, observer, session, asked.timeout);
         }
@@ -236,7 +238,8 @@ impl Node {
         for (session, timeout) in heard {
             // No session has a timeout of zero or less.
             if !millis(*timeout).is_zero() {
-                self.also_heard.push((*session, *timeout));
+                self.also_heard
+                    .push(Sign::new(*session, millis(*timeout), now.time));
                 reported.heard.insert(*session, (*timeout, now.time));
             }
         }
@@ -253,7 +256,7 @@ impl Node {
     /// Live sessions of observers that are late with their reports, which may have heard them. To the
     /// leader this follower is punctual, so it would not wait for them. Each session is returned until
     /// its timeout after the last report that named it, and so ends after twice that time.
-    pub(crate) fn heard_by_late(&mut self, now: Now) -> Vec<(SessionId, i32)> {
+    pub(crate) fn heard_by_late(&mut self, now: Now) -> Vec<Sign> {
         let held = self.wait_for_lost_learner();
         let Revalidations { homes, reports, .. } = &mut self.revalidations;
         reports.retain(|link, it| self.peer.serves_observer(*link) || now.time - it.at < held);
@@ -267,7 +270,7 @@ impl Node {
                 |session: &SessionId| homes.get(session).is_none_or(|home| *home == observer);
             for (session, (timeout, at)) in &reported.heard {
                 if now.time - *at < millis(*timeout) && is_there(session) {
-                    all.push((*session, *timeout));
+                    all.push(Sign::new(*session, millis(*timeout), now.time));
                 }
             }
         }

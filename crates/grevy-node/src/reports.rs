@@ -7,7 +7,9 @@ use crate::clients::Clients;
 use crate::connection::ClientId;
 use crate::node::Node;
 use crate::output::Service;
+use crate::signs::{self, Entry, Sign};
 use crate::time::{Now, Time};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 use grevy_proto::quorum::{ECHO, Packet, UNASKED};
@@ -16,6 +18,8 @@ use grevy_zab::{LinkId, Part};
 
 /// Least time between two searches for the sessions that a learner has heard, for each session. A search takes a tenth of it.
 const REPORT_REST: Duration = Duration::from_micros(2);
+/// Longest wait of a Java client between two attempts at the same server.
+const RETRY: Duration = Duration::from_secs(2);
 
 /// A leader that says nothing about itself. A Java server takes any PING as a report. The first release of Grevy would take an
 /// unasked one for an answer that confirms its syncs.
@@ -47,10 +51,10 @@ impl Node {
         let mut heard = self.report(now, clients);
         if !self.reported_unasked.is_empty() {
             let mut all = core::mem::take(&mut self.reported_unasked);
-            all.extend(heard);
-            heard = all.into_iter().collect();
+            keep_latest(&mut all, &heard);
+            heard = all.into_values().collect();
         }
-        let heard = Some(heard);
+        let heard = Some(self.entries(now, &heard));
         self.peer.answer_ping(Packet::Ping { zxid, heard });
     }
 
@@ -66,10 +70,18 @@ impl Node {
         };
         let heard = self.report(now, clients);
         if zxid == UNASKED && !self.link_delay.is_understood() {
-            self.reported_unasked.extend(heard.iter().copied());
+            keep_latest(&mut self.reported_unasked, &heard);
         }
-        let heard = Some(heard);
+        let heard = Some(self.entries(now, &heard));
         self.peer.send(leader, Packet::Ping { zxid, heard });
+    }
+
+    /// Returns the entries of a report. A follower gets no ages, because it may pass entries on in another order.
+    fn entries(&self, now: Now, heard: &[Sign]) -> Vec<Entry> {
+        match self.has_grevy_leader() {
+            true => signs::with_ages(heard, now.time, self.config.tick),
+            false => heard.iter().map(Sign::entry).collect(),
+        }
     }
 
     /// Starts the wait for the leader's next ping.
@@ -79,7 +91,7 @@ impl Node {
 
     /// Returns the sessions for a report. Each sync may cause a ping, so a learner that has just looked
     /// through many sessions leaves that to a later answer.
-    fn report(&mut self, now: Now, clients: &impl Clients) -> Vec<(SessionId, i32)> {
+    fn report(&mut self, now: Now, clients: &impl Clients) -> Vec<Sign> {
         self.expect_ping(now.time);
         let sessions = u32::try_from(self.clock.len()).unwrap_or(u32::MAX);
         let rest = REPORT_REST
@@ -95,36 +107,33 @@ impl Node {
     }
 
     /// Takes the sessions that this learner heard since its last search.
-    fn heard_sessions(&mut self, now: Now, clients: &impl Clients) -> Vec<(SessionId, i32)> {
+    fn heard_sessions(&mut self, now: Now, clients: &impl Clients) -> Vec<Sign> {
         let mut heard = core::mem::take(&mut self.also_heard);
         let since = self.reported;
-        let is_heard = |client: ClientId, timeout: u32| {
+        let new_sign = |(session, client, timeout): (SessionId, ClientId, u32)| {
+            let timeout = Duration::from_millis(timeout.into());
             let last = clients.last_frame(client).unwrap_or_default();
             // Clients send something three times per timeout. After a longer silence, frames may
             // wait unread.
-            let half = Duration::from_millis(u64::from(timeout / 2));
-            let is_first_look = since - last <= half;
-            let is_new = |heard: Time| heard >= since || is_first_look && heard > last;
-            last >= since || now.time - last > half && clients.heard(client).is_some_and(is_new)
+            let at = match now.time - last > timeout / 2 {
+                true => last.max(clients.heard(client).unwrap_or_default()),
+                false => last,
+            };
+            let is_first_look = since - last <= timeout / 2;
+            (at >= since || is_first_look && at > last).then(|| Sign::new(session, timeout, at))
         };
-        heard.extend(
-            self.clock
-                .served()
-                .filter(|(_, client, timeout)| is_heard(*client, *timeout))
-                .map(|(session, _, timeout)| (session, i32::try_from(timeout).unwrap_or(i32::MAX))),
-        );
+        heard.extend(self.clock.served().filter_map(new_sign));
         self.reported = now.time;
         heard
     }
 
     /// Handles a learner's report of the sessions that it heard.
-    pub(crate) fn sessions_heard(&mut self, now: Now, link: LinkId, heard: &[(SessionId, i32)]) {
+    pub(crate) fn sessions_heard(&mut self, now: Now, link: LinkId, heard: &[Entry]) {
         self.reports.insert(link, now.time);
         self.hear_waiting_syncs(now.time, link);
-        for (session, timeout) in heard {
-            let timeout = Duration::from_millis(u64::try_from(*timeout).unwrap_or(0));
+        for sign in signs::read(heard, now.time, self.patience().max(RETRY)) {
             self.clock
-                .reported(*session, timeout, link, now.time, &self.reports);
+                .reported(sign.session, sign.timeout, link, sign.at, &self.reports);
         }
     }
 
@@ -144,6 +153,18 @@ impl Node {
         let just_late = self.config.tick + Duration::from_millis(1);
         if let Some(last) = self.reports.get_mut(&link) {
             *last = *last + (now.time - *last).saturating_sub(just_late);
+        }
+    }
+}
+
+/// Adds signs, and keeps the latest one of each session.
+fn keep_latest(all: &mut BTreeMap<SessionId, Sign>, more: &[Sign]) {
+    for sign in more {
+        if all
+            .get(&sign.session)
+            .is_none_or(|known| known.at <= sign.at)
+        {
+            all.insert(sign.session, *sign);
         }
     }
 }

@@ -43,6 +43,7 @@ impl Node {
         if self.service == Service::Open {
             self.service = Service::Paused;
             self.paused_since = now.time;
+            self.local.unserved_since = now.time;
             self.outputs.push_back(Output::Service(Service::Paused));
         }
         if let Part::Looking { .. } = part {
@@ -141,12 +142,10 @@ impl Node {
         let epoch = self.peer.epoch();
         let is_new = self.served_in.replace(epoch) != Some(epoch);
         // The last report to the same leader may have been lost with the connection.
-        let tick = u64::try_from(self.config.tick.as_micros()).unwrap_or(u64::MAX);
-        self.reported = Time(if is_new {
-            0
-        } else {
-            self.reported.0.saturating_sub(tick)
-        });
+        self.reported = match is_new {
+            true => Time(0),
+            false => self.reported.before(self.config.tick),
+        };
         if !is_new && !self.peer.leads() {
             self.also_heard.extend(self.clock.gone_since(self.reported));
         }

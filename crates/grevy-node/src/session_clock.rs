@@ -12,6 +12,7 @@ mod deadlines;
 
 use crate::clients::Clients;
 use crate::connection::ClientId;
+use crate::signs::Sign;
 use crate::time::Time;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -54,6 +55,8 @@ struct Session {
     asked_elsewhere: bool,
     /// Whether its deadline was put off for a pause of this server, and not for a sign of life since.
     is_excused: bool,
+    /// Whether it got its full timeout for a time without service, and has shown no sign of life since.
+    is_restarted: bool,
 }
 
 impl Session {
@@ -67,6 +70,7 @@ impl Session {
             closing: false,
             asked_elsewhere: false,
             is_excused: false,
+            is_restarted: false,
         }
     }
 
@@ -84,7 +88,9 @@ impl Session {
 
     /// Moves the deadline on for a sign of life.
     fn renew(&mut self, id: SessionId, deadline: Time, deadlines: &mut Deadlines) {
-        self.is_excused &= deadline <= self.deadline;
+        if deadline > self.deadline {
+            (self.is_excused, self.is_restarted) = (false, false);
+        }
         self.put_off(id, deadline, deadlines);
     }
 
@@ -199,10 +205,10 @@ impl SessionClock {
         session: SessionId,
         timeout: Duration,
         link: LinkId,
-        now: Time,
+        heard: Time,
         reports: &BTreeMap<LinkId, Time>,
     ) {
-        let deadline = self.deadline(now, timeout);
+        let deadline = self.deadline(heard, timeout);
         // A report names thousands of sessions, so each is looked up only once.
         let Some(entry) = self.sessions.get_mut(&session).filter(|e| !e.closing) else {
             return;
@@ -240,8 +246,7 @@ impl SessionClock {
         };
         // Building both tables at once takes a fraction of the time, for which all clients wait.
         self.sessions = sessions.map(renew).collect();
-        self.deadlines = Deadlines::of(self.sessions.iter().map(|(id, it)| (*id, it.deadline)));
-        self.aside.clear();
+        self.index_deadlines();
         served.retain(|session, _| !self.knows(*session));
         let gone = served.into_iter();
         gone.map(|(session, (client, _))| (session, client))
@@ -254,16 +259,12 @@ impl SessionClock {
         all.filter_map(|(session, entry)| Some((*session, entry.client()?, entry.timeout_ms)))
     }
 
-    /// The sessions whose connections here have ended, and that may have been heard from `since` on. Each has its timeout in ms.
-    pub(crate) fn gone_since(&self, since: Time) -> impl Iterator<Item = (SessionId, i32)> {
-        self.sessions.iter().filter_map(move |(session, entry)| {
-            let is_recent =
-                entry.owner == Some(Owner::Gone) && entry.deadline >= since + entry.timeout();
-            is_recent.then_some((
-                *session,
-                i32::try_from(entry.timeout_ms).unwrap_or(i32::MAX),
-            ))
-        })
+    /// The sessions whose connections here have ended, and that may have been heard from `since` on.
+    pub(crate) fn gone_since(&self, since: Time) -> impl Iterator<Item = Sign> {
+        let all = self.sessions.iter();
+        let gone = all.filter(|(_, it)| it.owner == Some(Owner::Gone));
+        gone.map(|(id, it)| Sign::new(*id, it.timeout(), it.deadline.before(it.timeout())))
+            .filter(move |sign| sign.at >= since)
     }
 
     /// Notes where a request of the session that took effect came in. `here`: at a connection of
@@ -463,13 +464,19 @@ impl SessionClock {
     /// the session. `reports`: time of each learner's last report. After twice the session's timeout
     /// without a report, the session ends anyway.
     fn await_report(&mut self, session: SessionId, now: Time, reports: &BTreeMap<LinkId, Time>) {
-        let Some(entry) = self.sessions.get(&session).filter(|e| e.deadline <= now) else {
+        let Some(entry) = self
+            .sessions
+            .get_mut(&session)
+            .filter(|e| e.deadline <= now)
+        else {
             return;
         };
         let timeout = entry.timeout();
         let is_late = |last: &Time| now - *last > self.tick && now - *last < timeout * 2;
-        let links = [entry.reporter, entry.other_reporter].into_iter().flatten();
-        if links.filter_map(|link| reports.get(&link)).any(is_late) {
+        let is_awaited = |link: &LinkId| reports.get(link).is_some_and(is_late);
+        // Two learners that are late in turns would keep the session for ever.
+        entry.other_reporter = entry.other_reporter.filter(is_awaited);
+        if entry.other_reporter.is_some() || entry.reporter.as_ref().is_some_and(is_awaited) {
             self.put_off(session, now + self.tick / 2);
         }
     }
@@ -497,6 +504,27 @@ impl SessionClock {
             entry.is_excused = true;
             entry.put_off(*id, deadline, &mut self.deadlines);
         }
+    }
+
+    /// Gives all sessions their full timeout after an `absence` of the service. Further absences in the same silence
+    /// add only their length. Otherwise a server that keeps losing its leader would end no session of its own.
+    pub(crate) fn go_on_after(&mut self, absence: Duration, now: Time, heard: Hearing<'_>) {
+        for entry in self.sessions.values_mut() {
+            let heard = entry.client().and_then(heard);
+            let is_silent = heard.is_none_or(|at| at + entry.timeout() < entry.deadline);
+            let full = now + entry.timeout();
+            entry.deadline = match entry.is_restarted && is_silent {
+                true => full.min(entry.deadline + absence),
+                false => full,
+            };
+            entry.is_restarted = true;
+        }
+        self.index_deadlines();
+    }
+
+    fn index_deadlines(&mut self) {
+        self.deadlines = Deadlines::of(self.sessions.iter().map(|(id, it)| (*id, it.deadline)));
+        self.aside.clear();
     }
 
     /// Looks at the first sessions whose deadline has come, at most `most`. Ends those that nobody has heard,

@@ -12,6 +12,7 @@ use crate::node::Node;
 use crate::output::Service;
 use crate::request::{Asker, Request};
 use crate::session_clock::{Hearing, Owner};
+use crate::signs::Sign;
 use crate::time::{Now, Time};
 use crate::watches::Watches;
 use core::time::Duration;
@@ -36,6 +37,10 @@ pub(crate) struct Resuming {
 impl Node {
     /// Opens or resumes a session for a client.
     pub fn open_session(&mut self, now: Now, tree: &Tree, clients: &impl Clients, ask: Connect) {
+        // The wait for the leader must not use up the rest of a local session's timeout.
+        if ask.password_matches {
+            self.local.clock.heard(ask.session, now.time);
+        }
         let is_closed = self.service == Service::Closed || self.refuses_clients();
         if self.failure.is_some() || is_closed || self.is_stopping() {
             clients.with(ask.client, |c| c.close(CloseReason::NotServing));
@@ -69,6 +74,9 @@ impl Node {
     }
 
     fn resume(&mut self, now: Now, clients: &impl Clients, ask: Connect) {
+        if clients.drops_stale(ask.client) {
+            return self.hear_stale(now, ask);
+        }
         // The session's present connection ends first, as in ZooKeeper.
         self.cut_off_present(clients, ask.session);
         if !ask.password_matches {
@@ -90,6 +98,19 @@ impl Node {
             return;
         }
         self.resume_later(ask, false);
+    }
+
+    /// Takes a handshake whose client has given up only as a sign of life. The client may have another connection by now,
+    /// and must not lose its session there.
+    fn hear_stale(&mut self, now: Now, ask: Connect) {
+        if !ask.password_matches {
+            return;
+        }
+        self.clock.heard(ask.session, now.time);
+        if !self.peer.leads() && !self.local.clock.knows(ask.session) {
+            self.also_heard
+                .push(Sign::new(ask.session, ask.timeout, now.time));
+        }
     }
 
     /// Cuts off the connection that serves the session here, if there is one.
@@ -307,13 +328,10 @@ impl Node {
             self.cancel_upgrade(session, heard);
         }
         self.forwarding.forget(session, client);
-        if self.clock.client(session) == Some(client)
-            && heard > self.reported
-            && !self.peer.leads()
-            && let Some(timeout) = self.clock.timeout_ms(session)
+        if self.clock.client(session) == Some(client) && heard > self.reported && !self.peer.leads()
         {
-            let timeout = i32::try_from(timeout).unwrap_or(i32::MAX);
-            self.also_heard.push((session, timeout));
+            let timeout = self.clock.timeout(session);
+            self.also_heard.push(Sign::new(session, timeout, heard));
         }
         self.clock.detach(session, client, heard);
         if self.local.clock.client(session) == Some(client) {

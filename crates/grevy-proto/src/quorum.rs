@@ -33,6 +33,10 @@ pub const SNAPSHOT_SIGNATURE: &str = "BenWasHere";
 /// own on the wire. Earlier versions ignore that type, but would take a PING for an answer that confirms their syncs.
 pub const UNASKED: Zxid = Zxid(i64::MIN);
 
+/// The session in a learner's [`Packet::Ping`] whose timeout is an age in ms. All sessions behind that entry were heard at least
+/// so long ago. Earlier versions pass over the entry, as over any unknown session.
+pub const AGE: SessionId = SessionId(-5);
+
 /// The session in a [`Packet::Revalidate`] that asks whether the leader is one of ZooKeeper's servers. The question has a mark in
 /// place of a zxid. Only these servers send that field back, which makes their answer `valid`.
 pub const ECHO: SessionId = SessionId(-4);

@@ -66,7 +66,9 @@ pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
     let mut watch_limit = WatchLimit::new(process::memory_limit());
     loop {
         let are_watches_near = watch_limit.note_growth(&shared);
-        match are_watches_near || shared.backlog.needs_care() {
+        // A pause counts from the last beat. Between many pauses, sessions must not get the time back in which the server ran.
+        let may_pause = driver.pulse.has_just_stood_still(shared.clock.time());
+        match may_pause || are_watches_near || shared.backlog.needs_care() {
             true => tokio::time::sleep(BEAT / 10).await,
             false => drop(tokio::time::timeout(BEAT, shared.backlog.line_forms()).await),
         }

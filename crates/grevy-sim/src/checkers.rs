@@ -30,6 +30,7 @@ pub mod p28;
 pub mod p29;
 pub mod p31;
 pub mod p35;
+pub(crate) mod punctual;
 pub mod read_only;
 pub mod replay;
 pub mod restored;

@@ -106,6 +106,8 @@ pub enum Bug {
     AwaitsWholePackets,
     /// Accepts writes of local sessions from a route that their server has left.
     ForgetsRoutes,
+    /// Takes an old sign of life for a new one, when a learner reports it late.
+    ForgetsAges,
 }
 
 impl Bug {
@@ -160,6 +162,7 @@ impl Bug {
         Self::ShowsHalves,
         Self::AwaitsWholePackets,
         Self::ForgetsRoutes,
+        Self::ForgetsAges,
     ];
 
     /// Returns the name for the command line.

@@ -4,6 +4,7 @@
 mod aside;
 mod bare;
 mod cut_off;
+mod dying;
 mod growth;
 mod interrupted;
 mod java;
@@ -22,6 +23,7 @@ mod unknown_epoch;
 pub use aside::{lagging, with_other_data};
 pub use bare::{Absence, bare_quorum, frozen_before_newleader};
 pub use cut_off::leader_cut_off;
+pub use dying::{Trouble, dying_clients};
 pub use growth::{Order, emptied_and_down, one_becomes_three, two_emptied};
 pub use interrupted::{Outage, interrupted_elections};
 pub use java::java_learners;

@@ -60,7 +60,7 @@ const ALONE: &[(Bug, &[&str])] = &[
 /// [`Bug::MistakesHistories`], [`Bug::EndsWithoutAWord`], [`Bug::CountsTheRemoved`], [`Bug::CountsUnwritten`],
 /// [`Bug::ForgetsPauses`], [`Bug::OverlooksUnread`], [`Bug::EndsUnasked`], [`Bug::AwaitsWholePackets`],
 /// [`Bug::DeletesWhatItGivesUp`], [`Bug::GivesUpForEver`], [`Bug::ForgetsChangesMeanwhile`],
-/// [`Bug::RestoresAlone`], [`Bug::ForgetsRoutes`], [`Bug::ForgetsToConfirm`] and [`Bug::TrustsItself`].
+/// [`Bug::RestoresAlone`], [`Bug::ForgetsRoutes`], [`Bug::ForgetsAges`], [`Bug::ForgetsToConfirm`] and [`Bug::TrustsItself`].
 const ENSEMBLES: &[(Bug, &[&str])] = &[
     (Bug::AckBeforeSync, &["P27", "P28", "P30"]),
     (
@@ -290,6 +290,7 @@ fn every_bug_of_an_ensemble_is_found() {
         &Bug::ForgetsLimits,
         &Bug::AwaitsWholePackets,
         &Bug::ForgetsRoutes,
+        &Bug::ForgetsAges,
     ];
     assert_eq!(missing, elsewhere);
 }

@@ -2,9 +2,9 @@
 
 use grevy_sim::Bug;
 use grevy_sim::scenes::{
-    Absence, Deafness, Failing, Loss, Order, Outage, RestoredFrom, Sessions, WithoutVote,
+    Absence, Deafness, Failing, Loss, Order, Outage, RestoredFrom, Sessions, Trouble, WithoutVote,
     all_restored, bare_quorum, change_broken_off, change_half_heard, change_interrupted,
-    changing_masters, counter_runs_out, deaf_servers, emptied_and_down,
+    changing_masters, counter_runs_out, deaf_servers, dying_clients, emptied_and_down,
     emptied_beside_strange_data, frozen_before_newleader, full_together, heir_that_stands_still,
     held_lock, interrupted_elections, java_learners, lagging, lagging_and_damaged, leader_cut_off,
     leader_removed, lost_for_good, one_becomes_three, passing_data, restored_and_down,
@@ -462,4 +462,26 @@ fn a_leader_that_accepts_writes_from_old_routes_is_found() {
         outcome.violations.iter().any(|v| v.property == "P1")
     });
     assert!(found);
+}
+
+#[test]
+fn dead_sessions_end_on_time_beside_servers_in_trouble() {
+    for trouble in Trouble::ALL {
+        for seed in 1..=SEEDS {
+            let outcome = dying_clients(seed, trouble, None);
+            let failure = outcome.failure();
+            assert!(outcome.violations.is_empty(), "{trouble:?} {failure}");
+            assert!(
+                outcome.counts.of("sessions expired") >= 4,
+                "{trouble:?} {failure}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_dead_session_that_an_old_report_renews_is_seen() {
+    let bug = Some(Bug::ForgetsAges);
+    let mut found = (1..=20).flat_map(|seed| dying_clients(seed, Trouble::Absent, bug).violations);
+    assert_eq!(found.next().map(|it| it.property), Some("L3"));
 }

@@ -260,6 +260,10 @@ impl<C: Clients> Clients for Collector<'_, C> {
         self.clients.last_frame(client)
     }
 
+    fn drops_stale(&self, client: ClientId) -> bool {
+        self.clients.drops_stale(client)
+    }
+
     fn lags(&self, client: ClientId) -> bool {
         self.clients.lags(client)
     }

@@ -144,6 +144,31 @@ fn a_session_that_two_learners_report_waits_for_either() {
 }
 
 #[test]
+fn a_session_ends_although_its_two_learners_are_late_in_turns() {
+    let (mut clock, other) = (clock(), LinkId(6));
+    let mut reports = BTreeMap::from([(LINK, ms(1000)), (other, ms(1000))]);
+    for link in [LINK, other] {
+        clock.reported(S, Duration::from_millis(250), link, ms(1000), &reports);
+    }
+    let is_due = [(other, 1400), (LINK, 1600)].map(|(link, now)| {
+        reports.insert(link, ms(now));
+        clock.await_report(S, ms(now), &reports);
+        clock.is_due(S, ms(now))
+    });
+    assert_eq!(is_due, [false, true]);
+}
+
+#[test]
+fn absences_of_the_service_give_one_full_timeout_in_each_silence() {
+    let mut clock = clock();
+    clock.attach(S, C, Duration::from_secs(1), ms(1000));
+    for (now, heard, deadline) in [(1500, 1000, 2500), (2000, 1000, 2600), (2400, 2100, 3400)] {
+        clock.go_on_after(Duration::from_millis(100), ms(now), &|_| Some(ms(heard)));
+        assert_eq!(clock.next_deadline(), Some(ms(deadline)));
+    }
+}
+
+#[test]
 fn after_a_pause_of_the_server_sessions_have_another_tick() {
     let mut clock = clock();
     clock.open(SessionId(2), Duration::from_secs(10), ms(1000));

@@ -305,6 +305,8 @@ fn servers_agree_after_random_failures() {
             (0..c.len()).all(|at| c.serves(at))
         });
         cluster.run_for(Duration::from_secs(2));
+        // The end of a session may be under way.
+        cluster.finish_all();
         cluster.check_agreement();
     }
 }

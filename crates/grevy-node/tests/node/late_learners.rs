@@ -173,3 +173,37 @@ fn a_follower_that_joined_during_the_last_write_is_kept() {
     let notes = cluster.notes().join("\n");
     assert!(!notes.contains("has not acknowledged"), "{notes}");
 }
+
+#[test]
+fn a_follower_that_returns_late_gives_no_second_timeout() {
+    let (mut cluster, [leader, follower, _]) = started(|_| {});
+    let client = open(&mut cluster, follower);
+    let session = cluster.session(follower, client).unwrap();
+    cluster.run_for(Duration::from_secs(4));
+    cluster.request(follower, client, OpCode::Ping, &[]);
+    let spoke = cluster.now.time;
+    cluster.isolate(follower, true);
+    cluster.run_for(Duration::from_secs(3));
+    cluster.isolate(follower, false);
+    cluster.all_serve(Duration::from_secs(2));
+    let is_open = [9900, 11_600].map(|millis| {
+        cluster.run_for(spoke + Duration::from_millis(millis) - cluster.now.time);
+        cluster.knows_session(leader, session)
+    });
+    assert_eq!(is_open, [true, false]);
+}
+
+#[test]
+fn a_follower_that_returns_takes_no_session_for_a_client_that_has_left() {
+    let (mut cluster, [leader, follower, _]) = started(|_| {});
+    let first = open(&mut cluster, leader);
+    let session = cluster.session(leader, first).unwrap();
+    let given_up = cluster.resume(follower, session);
+    cluster.isolate(follower, true);
+    cluster.disconnect(follower, given_up);
+    let client = cluster.resume(leader, session);
+    cluster.isolate(follower, false);
+    cluster.run_for(2 * TICK);
+    assert!(cluster.serves(follower));
+    assert_eq!(cluster.session(leader, client), Some(session));
+}

@@ -401,6 +401,10 @@ impl Clients for ClientAccess<'_> {
         self.at(id, |client| self.call(client, f))
     }
 
+    fn drops_stale(&self, id: ClientId) -> bool {
+        self.at(id, |client| client.drops_stale_handshake()) != Some(false)
+    }
+
     fn heard(&self, id: ClientId) -> Option<Time> {
         let heard = self.at(id, |client| client.heard());
         heard.or_else(|| self.clients.ended.lock().get(&id).copied())

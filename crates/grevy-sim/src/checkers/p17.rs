@@ -5,18 +5,34 @@
 use super::Case;
 use crate::history::Frame;
 use crate::model::txn::Change;
-use grevy_proto::quorum::Packet;
-use std::collections::BTreeMap;
+use grevy_proto::quorum::{AGE, Packet};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// Returns the sessions that a packet reports to the leader as alive.
 pub fn reports(packet: &Packet) -> Vec<i64> {
+    signs(packet)
+        .into_iter()
+        .map(|(session, _)| session)
+        .collect()
+}
+
+/// Like [`reports`], with the time since each session was heard.
+pub(crate) fn signs(packet: &Packet) -> Vec<(i64, Duration)> {
+    let (mut age, mut signs) = (Duration::ZERO, Vec::new());
     match packet {
-        Packet::Ping {
-            heard: Some(heard), ..
-        } => heard.iter().map(|(session, _)| session.0).collect(),
-        Packet::Revalidate { session, .. } => vec![session.0],
-        _ => Vec::new(),
+        Packet::Ping { heard, .. } => {
+            for (session, ms) in heard.iter().flatten() {
+                match *session {
+                    AGE => age = Duration::from_millis(ms.unsigned_abs().into()),
+                    _ => signs.push((session.0, age)),
+                }
+            }
+        }
+        Packet::Revalidate { session, .. } => signs.push((session.0, age)),
+        _ => {}
     }
+    signs
 }
 
 /// Checks how long each expired session was silent.
@@ -27,6 +43,7 @@ pub fn check(case: &mut Case<'_>) {
             timeouts.insert(entry.session, i64::from(timeout));
         }
     }
+    let global: BTreeSet<i64> = timeouts.keys().copied().collect();
     // The history has no transactions for local sessions, nor those of a history that was given up. So
     // take the timeouts from the replies.
     for conversation in &case.history.connections {
@@ -57,9 +74,11 @@ pub fn check(case: &mut Case<'_>) {
         let reported = reported.iter();
         let reported = reported.filter(|told| (told.session, told.incarnation) == wanted);
         let known = heard.map(|heard| heard.at).chain(reported.map(|r| r.at));
-        let last = known
-            .max()
-            .map_or(expired.started, |at| at.max(expired.started));
+        // A server is in charge of its local sessions from their beginning, whoever leads.
+        let is_local =
+            case.history.homes.contains_key(&expired.session) && !global.contains(&expired.session);
+        let started = (!is_local).then_some(expired.started);
+        let last = known.chain(started).max().unwrap_or_default();
         let silent = expired.at.0.saturating_sub(last.0) as i64;
         if silent < timeout * 1000 {
             found.push(format!(

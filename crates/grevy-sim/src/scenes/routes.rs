@@ -28,8 +28,8 @@ impl Sessions {
 
 /// A connection between two servers.
 #[derive(Debug, Clone, Copy)]
-struct Hop {
-    link: LinkId,
+pub(super) struct Hop {
+    pub link: LinkId,
     learner: usize,
     master: usize,
 }
@@ -84,7 +84,7 @@ fn run_briefly(world: &mut World) {
 }
 
 /// Returns the open connection that the server has dialled.
-fn hop_from(world: &World, server: usize) -> Option<Hop> {
+pub(super) fn hop_from(world: &World, server: usize) -> Option<Hop> {
     let mut hops = world
         .ctx
         .routes

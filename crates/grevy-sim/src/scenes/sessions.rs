@@ -3,11 +3,12 @@
 
 use super::options;
 use super::removal::leader;
+use crate::checkers::punctual;
 use crate::net::End;
 use crate::planted::Bug;
 use crate::run::{Outcome, play};
 use crate::server::Threads;
-use crate::world::{Route, World};
+use crate::world::Route;
 use std::time::Duration;
 
 /// Why servers cannot hear clients.
@@ -78,36 +79,8 @@ pub fn deaf_servers(seed: u64, deafness: Deafness, bug: Option<Bug>) -> Outcome 
             }
         }
         world.run_for(DEAF + Duration::from_secs(4));
-        judge(world, dead);
+        punctual::none_ends_early(&mut world.ctx, &[]);
+        punctual::ends_on_time(&mut world.ctx, dead.unwrap_or_default(), 2 * DEAF);
         world.end();
     })
-}
-
-/// Compares the expired sessions with the times at which their clients sent something.
-fn judge(world: &mut World, dead: Option<i64>) {
-    let history = &world.ctx.history;
-    let timeout = world.ctx.options.tick * TIMEOUT_TICKS as u32;
-    let mut found = Vec::new();
-    for expired in &history.expired {
-        let own = history.connections.iter().filter(|conversation| {
-            conversation.session().unwrap_or(conversation.asked.session) == expired.session
-        });
-        let words = own.flat_map(|c| c.sent.iter().map(|sent| sent.at).chain([c.opened]));
-        let last = words.filter(|at| *at <= expired.at).max();
-        if let Some(silence) = last.map(|last| expired.at - last)
-            && silence < timeout
-        {
-            found.push(format!(
-                "session {:x} ended {silence:?} after its client spoke",
-                expired.session
-            ));
-        }
-    }
-    if !history.expired.iter().any(|e| Some(e.session) == dead) {
-        found.push(format!("session {dead:x?} outlives its client"));
-    }
-    world.ctx.counts.check("P17 by clients");
-    for what in found {
-        world.ctx.history.violate("P17", what);
-    }
 }

@@ -8,7 +8,7 @@ use crate::net::{End, LinkId, Received};
 use crate::planted::Bug;
 use crate::world::{Context, Event, Route};
 use grevy_node::Time;
-use grevy_proto::quorum::{Packet, SNAPSHOT_SIGNATURE};
+use grevy_proto::quorum::{AGE, Packet, SNAPSHOT_SIGNATURE};
 use grevy_proto::{Encode, OpCode, ServerId, SessionId, Zxid};
 use std::time::Duration;
 
@@ -432,6 +432,13 @@ impl Server {
         {
             request.session = SessionId::NONE;
         }
+        if let Packet::Ping {
+            heard: Some(heard), ..
+        } = &mut packet
+            && ctx.options.bug == Some(Bug::ForgetsAges)
+        {
+            heard.retain(|(session, _)| *session != AGE);
+        }
         acks::receives(ctx, self.index, link, other, &packet);
         if let Packet::Snap(zxid) = packet {
             self.received += 1;
@@ -450,15 +457,15 @@ impl Server {
         if self.plant_in_packet(ctx, link, &packet) {
             return true;
         }
-        let reports = p17::reports(&packet);
+        let reports = p17::signs(&packet);
         let incarnation = self.incarnation;
         // The leader does not know other servers' local sessions, and refuses them.
-        let is_known = |session: &i64| {
+        let is_known = |(session, _): &(i64, _)| {
             ctx.history.opening.contains(session) || !ctx.history.homes.contains_key(session)
         };
-        let reports: Vec<i64> = reports.into_iter().filter(is_known).collect();
-        let reported = reports.into_iter().map(|session| Reported {
-            at: now.time,
+        let reports: Vec<_> = reports.into_iter().filter(is_known).collect();
+        let reported = reports.into_iter().map(|(session, age)| Reported {
+            at: now.time.before(age),
             session,
             incarnation,
         });

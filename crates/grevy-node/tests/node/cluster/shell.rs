@@ -32,6 +32,8 @@ impl Cluster {
                 for (id, mut client) in std::mem::take(&mut *run.clients.all.borrow_mut()) {
                     let sent = std::mem::take(client.output());
                     run.dropped.insert(id, sent);
+                    run.node
+                        .client_closed(id, client.last_session(), client.heard());
                 }
             }
             Output::Service(_)

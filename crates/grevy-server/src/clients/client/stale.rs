@@ -1,9 +1,10 @@
-//! Long requests whose clients have given up.
+//! Long requests and handshakes whose clients have given up.
 //!
 //! Clients that give up and ask again would make the lines grow without end, until all work is for clients that are gone.
 //! ZooKeeper drops the requests of closed connections, too. A dropped request stays the first of its connection, so that no later one takes effect.
 
 use super::{Client, Wire};
+use crate::clients::unsent::since_arrival;
 use crate::clients::uploads::Kind;
 use grevy_node::Time;
 use rustix::event::{PollFd, PollFlags, Timespec};
@@ -26,6 +27,14 @@ impl Client {
         let is_crowded = kind == Kind::Write && self.shared.clients.intake.waiting() > 0
             || self.shared.backlog.uploads(kind).waiting() > 0;
         is_crowded.then_some(since)
+    }
+
+    /// Like [`Client::drops_stale`] for a handshake, which may have waited in the socket while this server stood still.
+    pub(in crate::clients) fn drops_stale_handshake(&self) -> bool {
+        let arrived = since_arrival(&self.socket).map(|ago| self.shared.clock.time().before(ago));
+        // The end of a TLS stream arrives as data, after the handshake.
+        let handled = self.last_frame();
+        self.drops_stale(arrived.map_or(handled, |at| at.min(handled)))
     }
 
     /// Ends the connection if its next request has waited long, and its client has hung up. Returns whether that is so.
