@@ -53,8 +53,12 @@ impl Client {
     }
 
     fn may_have_sent_after(&self, time: Time) -> bool {
-        let arrived = since_arrival(&self.socket).and_then(|ago| self.time_before(ago));
-        arrived.is_none_or(|at| at > time + COARSE)
+        self.last_arrival().is_none_or(|at| at > time + COARSE)
+    }
+
+    /// The time at which data last came from the client. `None` if the system does not tell.
+    pub(super) fn last_arrival(&self) -> Option<Time> {
+        self.time_before(since_arrival(&self.socket)?)
     }
 
     /// Notes when the client last took a part of a long answer. The system tells that only until later bytes are delivered.

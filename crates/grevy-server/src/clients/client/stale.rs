@@ -4,7 +4,6 @@
 //! ZooKeeper drops the requests of closed connections, too. A dropped request stays the first of its connection, so that no later one takes effect.
 
 use super::{Client, Wire};
-use crate::clients::unsent::since_arrival;
 use crate::clients::uploads::Kind;
 use grevy_node::Time;
 use rustix::event::{PollFd, PollFlags, Timespec};
@@ -31,10 +30,9 @@ impl Client {
 
     /// Like [`Client::drops_stale`] for a handshake, which may have waited in the socket while this server stood still.
     pub(in crate::clients) fn drops_stale_handshake(&self) -> bool {
-        let arrived = since_arrival(&self.socket).map(|ago| self.shared.clock.time().before(ago));
         // The end of a TLS stream arrives as data, after the handshake.
         let handled = self.last_frame();
-        self.drops_stale(arrived.map_or(handled, |at| at.min(handled)))
+        self.drops_stale(self.last_arrival().map_or(handled, |at| at.min(handled)))
     }
 
     /// Ends the connection if its next request has waited long, and its client has hung up. Returns whether that is so.
