@@ -610,7 +610,13 @@ impl Learner {
     fn handle_commit(&mut self, common: &mut Common, zxid: Zxid) -> Result<(), RoleEnded> {
         if self.phase != Phase::Serving {
             self.committed = zxid.max(self.committed);
-            return Ok(());
+            return match self.phase {
+                // Only now do transactions come for as long as the disk takes.
+                Phase::Settling | Phase::Entering => {
+                    self.unwritten.check_joining(common, self.committed)
+                }
+                _ => Ok(()),
+            };
         }
         if zxid <= common.history.committed() {
             return Ok(());

@@ -39,26 +39,40 @@ impl Unwritten {
         self.marks.drain(..self.marks_up_to(zxid));
     }
 
-    /// Ends the role if too much waits for the disk. The oldest mark does not count: one transaction may have any size.
-    /// Proposals do not count before their commit, because the quorum may need this server for them.
+    /// Ends the role if too much waits for the disk.
     pub fn check(&mut self, common: &Common) -> Result<(), RoleEnded> {
-        let waiting = match self.marks_up_to(common.history.committed()) {
-            0 => 0,
-            count => self.marks[count - 1].1 - self.marks[0].1,
-        };
+        let waiting = self.waiting(common.history.committed());
         let least = self.least.map_or(waiting, |least| least.min(waiting));
         self.least = Some(least);
-        match waiting - least <= common.most_lag as u64 {
-            true => Ok(()),
-            false => Err(RoleEnded(format!(
-                "more than {} MiB of transactions wait for this server's disk; check the disk of the log",
-                common.most_lag >> 20
-            ))),
+        within(waiting - least, common.most_lag)
+    }
+
+    /// Like [`Unwritten::check`], for a learner that joins. All that has waited behind its snapshot may come at once.
+    pub fn check_joining(&self, common: &Common, committed: Zxid) -> Result<(), RoleEnded> {
+        within(self.waiting(committed), common.most_kept)
+    }
+
+    /// Bytes that wait for the disk. The oldest mark does not count: one transaction may have any size.
+    /// Proposals do not count before their commit, because the quorum may need this server for them.
+    fn waiting(&self, committed: Zxid) -> u64 {
+        match self.marks_up_to(committed) {
+            0 => 0,
+            count => self.marks[count - 1].1 - self.marks[0].1,
         }
     }
 
     fn marks_up_to(&self, zxid: Zxid) -> usize {
         self.marks.partition_point(|(mark, _)| *mark <= zxid)
+    }
+}
+
+fn within(waiting: u64, limit: usize) -> Result<(), RoleEnded> {
+    match waiting <= limit as u64 {
+        true => Ok(()),
+        false => Err(RoleEnded(format!(
+            "more than {} MiB of transactions wait for this server's disk; check the disk of the log",
+            limit >> 20
+        ))),
     }
 }
 
@@ -75,12 +89,18 @@ mod tests {
 
     const LINK: LinkId = LinkId(7);
 
-    /// Returns a learner that serves in epoch 2. So many mebibytes wait for its disk from the start.
-    fn serving(backlog: u32) -> Peer {
+    /// Returns a learner that is saving its entry into epoch 2.
+    fn joining() -> Peer {
         let mut peer = follower(at(1, 3), at(1, 7), 2, LINK);
         let (zxid, config) = (at(2, 0), "".into());
         peer.handle_packet(Time(0), LINK, Packet::Diff(at(1, 7)));
         peer.handle_packet(Time(0), LINK, Packet::NewLeader { zxid, config });
+        peer
+    }
+
+    /// Returns a learner that serves in epoch 2. So many mebibytes wait for its disk from the start.
+    fn serving(backlog: u32) -> Peer {
+        let mut peer = joining();
         save(&mut peer);
         assert_eq!(leaves_at(&mut peer, 1..=backlog, informs(1 << 20)), None);
         peer.handle_packet(Time(0), LINK, Packet::UpToDate);
@@ -125,6 +145,12 @@ mod tests {
             outputs(&mut peer).iter().any(votes)
         };
         assert_eq!([last - 1, last].map(&mut votes_after), [false, true]);
+    }
+
+    #[test]
+    fn a_learner_whose_disk_stands_still_while_it_joins_leaves_after_a_gibibyte() {
+        let mut peer = joining();
+        assert_eq!(leaves_at(&mut peer, 1..=9000, informs(1 << 20)), Some(1026));
     }
 
     #[test]
