@@ -40,6 +40,11 @@ impl Budget {
         Some((self.memory?.saturating_sub(tree) / 2).max(self.part(8)))
     }
 
+    /// Whether another tree may be built beside a `tree` of so many bytes. Half of the memory is for transactions that come meanwhile.
+    pub(crate) fn has_room_beside(self, tree: usize) -> bool {
+        tree <= self.part(4)
+    }
+
     /// Answers and events that are not sent yet. The process can take half as much again: when many buffers double together,
     /// those they leave are free but not yet returned.
     pub(crate) fn output(self) -> usize {
@@ -91,7 +96,7 @@ impl Budget {
         self.part(4)
     }
 
-    /// Transactions that are read from the log for a learner.
+    /// Transactions that are read from the log for a learner, or kept for learners at the start.
     pub(crate) fn read_back(self) -> usize {
         self.lag() / 4
     }

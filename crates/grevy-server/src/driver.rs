@@ -29,7 +29,8 @@ use crate::metrics::ServerMetrics;
 use crate::peers::quorum::{Link, outbox};
 use crate::pulse::Pulse;
 use crate::stats::Stats;
-use crate::storage::log_queue::{LogQueue, Received};
+use crate::storage::arrived::Arrived;
+use crate::storage::log_queue::LogQueue;
 use crate::tree_lock::TreeLock;
 use crate::watch_lock::WatchLock;
 use alarm::Alarm;
@@ -41,7 +42,7 @@ use grevy_tree::watch::WatchTable;
 use last_commit::LastCommit;
 use long_requests::LongRequests;
 use parking_lot::{Mutex, MutexGuard};
-use peers::{Peers, discard};
+use peers::Peers;
 use quota_warnings::QuotaWarnings;
 use std::collections::BTreeSet;
 use std::io;
@@ -209,7 +210,7 @@ impl Driver {
 
     /// Does the work that must wait until the node is unlocked.
     fn follow_up(&self, after: Deferred) {
-        discard(after.forgotten);
+        after.forgotten.into_iter().for_each(Arrived::discard);
         self.clients.resume(after.need_whole_tree);
         if let Some(queued) = after.last_commit {
             self.last_commit.wait(queued);
@@ -284,5 +285,5 @@ struct Deferred {
     /// Connections with a request that has waited for a whole tree.
     need_whole_tree: Vec<ClientId>,
     /// A leader's snapshot that will not be installed.
-    forgotten: Option<Received>,
+    forgotten: Option<Arrived>,
 }

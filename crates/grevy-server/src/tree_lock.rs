@@ -6,7 +6,7 @@
 use grevy_node::{ClientId, Exclusive};
 use grevy_tree::Tree;
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Number of slices in a row for which readers have waited, from which on more readers are likely behind them.
@@ -25,6 +25,10 @@ pub struct TreeLock {
     has_waited: AtomicBool,
     /// Connections with a request that needs a whole tree.
     waiting: Mutex<Vec<ClientId>>,
+    /// Number of times that the tree was replaced.
+    replaced: AtomicU64,
+    /// Whether the tree is only a [stand-in](Tree::stand_in).
+    is_withdrawn: AtomicBool,
 }
 
 impl TreeLock {
@@ -36,7 +40,41 @@ impl TreeLock {
             gate: RwLock::default(),
             has_waited: AtomicBool::new(false),
             waiting: Mutex::default(),
+            replaced: AtomicU64::new(0),
+            is_withdrawn: AtomicBool::new(false),
         }
+    }
+
+    /// Puts another tree in place. Returns the old one, which takes long to free.
+    pub(crate) fn replace(&self, next: Tree) -> Tree {
+        let mut tree = self.write();
+        self.replaced.fetch_add(1, Ordering::Relaxed);
+        self.is_withdrawn.store(false, Ordering::Relaxed);
+        std::mem::replace(&mut tree, next)
+    }
+
+    /// Takes the tree out, and leaves a stand-in until the next [`replace`](Self::replace). No client may be served meanwhile.
+    pub(crate) fn withdraw(&self) -> Tree {
+        let mut tree = self.write();
+        self.is_withdrawn.store(true, Ordering::Relaxed);
+        let stand_in = tree.stand_in();
+        std::mem::replace(&mut tree, stand_in)
+    }
+
+    /// Whether the tree is only a stand-in. The answer holds while the caller has the tree locked.
+    pub(crate) fn is_withdrawn(&self) -> bool {
+        self.is_withdrawn.load(Ordering::Relaxed)
+    }
+
+    /// A number that changes when the tree is replaced.
+    pub(crate) fn generation(&self) -> u64 {
+        self.replaced.load(Ordering::Relaxed)
+    }
+
+    /// Like [`TreeLock::read`], for work in slices; `None` if the tree of this `generation` is gone.
+    pub(crate) fn read_same(&self, generation: u64) -> Option<RwLockReadGuard<'_, Tree>> {
+        let tree = self.read();
+        (self.generation() == generation && !self.is_withdrawn()).then_some(tree)
     }
 
     /// Locks the tree for reading. Waits until no transaction is half applied.

@@ -3,43 +3,27 @@
 
 use crate::restore::is_ahead;
 use crate::tree::Tree;
-use crate::znode::Znode;
 use alloc::vec::Vec;
-use grevy_proto::{Epoch, Zxid};
+use grevy_proto::{Epoch, StatPersisted, Zxid};
 
 /// The zxid and the time that a transaction leaves at a znode. Transactions of two histories may have the
 /// same zxid, but not the same time as well.
 type Stamp = (Zxid, i64);
 
+/// The relation of a leader's state to a server's own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Kinship {
+    /// See [`Tree::descends_from`].
+    pub descends: bool,
+    /// See [`Tree::may_replace`].
+    pub may_replace: bool,
+}
+
 impl Tree {
     /// Whether this is a later state of the same history as `before`. If the znodes do not prove it, the
     /// answer is no.
     pub fn descends_from(&self, before: &Self) -> bool {
-        let Some(newest) = before.znodes().flat_map(stamps).flatten().max() else {
-            return true;
-        };
-        let last = before.last_zxid();
-        // An epoch has one leader: if its later transactions are here, so is the last one there.
-        let is_behind = |zxid: Zxid| zxid >= last && zxid.epoch() == last.epoch();
-        let mut has_all = is_behind(self.last_zxid());
-        let mut path = Vec::new();
-        for now in self.znodes() {
-            path.clear();
-            now.write_path(&mut path);
-            let then = str::from_utf8(&path).ok().and_then(|path| before.get(path));
-            if then.is_some_and(|then| has_lower_versions(now, then)) {
-                return false;
-            }
-            let known = then.map_or([None; 2], stamps);
-            for stamp in stamps(now).into_iter().flatten() {
-                // A transaction up to `last` has left the same stamp there.
-                if stamp.0 <= last && !known.contains(&Some(stamp)) {
-                    return false;
-                }
-                has_all |= stamp == newest || is_behind(stamp.0);
-            }
-        }
-        has_all
+        self.kinship(before).descends
     }
 
     /// Whether this state of a leader may replace `own`, the state of a server that ran alone. If
@@ -49,36 +33,88 @@ impl Tree {
     /// began with, and clients may have changed the znodes that would prove it. There, one znode that
     /// both have is enough.
     pub fn may_replace(&self, own: &Self) -> bool {
-        self.descends_from(own) || own.last_zxid().epoch() == Epoch(0) && own.is_akin(self)
+        self.kinship(own).may_replace
     }
 
-    /// Whether both states have a znode that one and the same transaction has created, or there is
-    /// none here that a client has created.
-    fn is_akin(&self, other: &Self) -> bool {
-        let mut created = self
-            .znodes()
-            .filter(|znode| znode.persisted().czxid > Zxid::ZERO)
-            .peekable();
-        created.peek().is_none()
-            || created.any(|znode| {
-                let there = other.get(&znode.path()).map(|znode| znode.persisted());
-                let here = znode.persisted();
-                there.is_some_and(|there| (there.czxid, there.ctime) == (here.czxid, here.ctime))
-            })
+    /// Compares this state of a leader with a server's `own`.
+    pub fn kinship(&self, own: &Self) -> Kinship {
+        let mut descent = Descent::new(own, self.last_zxid());
+        if descent.newest.is_some() {
+            let mut path = Vec::new();
+            for znode in self.znodes() {
+                path.clear();
+                znode.write_path(&mut path);
+                descent.look_at(own, &path, &znode.persisted());
+            }
+        }
+        descent.kinship()
     }
 }
 
-/// Whether both are the same znode, and its versions have gone down. Changes of access control lists and
-/// deletions of children leave no other trace.
-fn has_lower_versions(now: Znode<'_>, then: Znode<'_>) -> bool {
-    let (now, then) = (now.persisted(), then.persisted());
-    (now.czxid, now.ctime) == (then.czxid, then.ctime)
-        && (is_ahead(then.aversion, now.aversion) || is_ahead(then.cversion, now.cversion))
+/// A comparison that gets the leader's znodes one by one, in any order.
+pub(crate) struct Descent {
+    /// The newest stamp in the server's own state; `None` if there is nothing to lose.
+    newest: Option<Stamp>,
+    /// The last transaction of the own state.
+    last: Zxid,
+    /// Whether the leader's state shows that transaction, or a later one of its epoch.
+    has_all: bool,
+    /// Whether a znode proves another history.
+    differs: bool,
+    /// Whether one transaction has created a znode of both states, or no client has created one in the own state.
+    is_akin: bool,
 }
 
-/// The transactions that have created the znode, and that wrote its data last.
-fn stamps(znode: Znode<'_>) -> [Option<Stamp>; 2] {
-    let stat = znode.persisted();
+impl Descent {
+    /// Begins to compare `own` with the leader's state at `zxid`.
+    pub fn new(own: &Tree, zxid: Zxid) -> Self {
+        let stats = || own.znodes().map(|znode| znode.persisted());
+        Self {
+            newest: stats().flat_map(|stat| stamps(&stat)).flatten().max(),
+            last: own.last_zxid(),
+            has_all: implies(zxid, own.last_zxid()),
+            differs: false,
+            is_akin: stats().all(|stat| stat.czxid <= Zxid::ZERO),
+        }
+    }
+
+    /// Compares one of the leader's znodes.
+    pub fn look_at(&mut self, own: &Tree, path: &[u8], now: &StatPersisted) {
+        let then = str::from_utf8(path).ok().and_then(|path| own.get(path));
+        let then = then.map(|znode| znode.persisted());
+        if let Some(then) = &then
+            && (now.czxid, now.ctime) == (then.czxid, then.ctime)
+        {
+            self.is_akin |= then.czxid > Zxid::ZERO;
+            // Changes of access control lists and deletions of children leave no other trace.
+            self.differs |=
+                is_ahead(then.aversion, now.aversion) || is_ahead(then.cversion, now.cversion);
+        }
+        let known = then.as_ref().map_or([None; 2], stamps);
+        for stamp in stamps(now).into_iter().flatten() {
+            // A transaction up to `last` has left the same stamp there.
+            self.differs |= stamp.0 <= self.last && !known.contains(&Some(stamp));
+            self.has_all |= Some(stamp) == self.newest || implies(stamp.0, self.last);
+        }
+    }
+
+    /// The result, after the leader's last znode.
+    pub fn kinship(&self) -> Kinship {
+        let descends = self.newest.is_none() || self.has_all && !self.differs;
+        Kinship {
+            descends,
+            may_replace: descends || self.last.epoch() == Epoch(0) && self.is_akin,
+        }
+    }
+}
+
+/// Whether a history with the transaction `later` also has `earlier`, because an epoch has one leader.
+fn implies(later: Zxid, earlier: Zxid) -> bool {
+    later >= earlier && later.epoch() == earlier.epoch()
+}
+
+/// The transactions that have created a znode, and that wrote its data last.
+fn stamps(stat: &StatPersisted) -> [Option<Stamp>; 2] {
     // Each server writes the configuration by itself, at a time of its own, and without a version.
     let counts = |(zxid, _): &Stamp| stat.version != -1 && *zxid > Zxid::ZERO;
     [(stat.czxid, stat.ctime), (stat.mzxid, stat.mtime)].map(|stamp| Some(stamp).filter(counts))
@@ -86,6 +122,7 @@ fn stamps(znode: Znode<'_>) -> [Option<Stamp>; 2] {
 
 #[cfg(test)]
 mod tests {
+    use crate::loader::Preview;
     use crate::tree::{Tree, TreeConfig};
     use alloc::vec;
     use grevy_proto::txn::{CreateKind, CreateTxn, DeleteTxn, SetDataTxn, Txn, TxnHeader};
@@ -151,6 +188,28 @@ mod tests {
             assert!(after.descends_from(&tree(0, &BEFORE)), "{later:?}");
         }
         assert!(tree(0, &BEFORE).descends_from(&tree(0, &[])));
+    }
+
+    #[test]
+    fn a_preview_of_a_snapshot_judges_like_its_tree() {
+        let own = tree(0, &[(0, 1, "+/a"), (0, 2, "+/b")]);
+        for (time, second, expected) in [
+            (0, (0, 2, "+/b"), (true, true)),
+            (0, (0, 2, "=/a"), (false, true)),
+            (5, (0, 2, "+/b"), (false, false)),
+        ] {
+            let mut leader = tree(time, &[(0, 1, "+/a"), second, (1, 1, "+/ä")]);
+            let mut preview = Preview::new(&own, leader.start_snapshot().zxid, usize::MAX);
+            let mut body = vec![];
+            while leader.snapshot_slice(1, &mut body) {}
+            for chunk in body.chunks(200) {
+                preview.feed(&own, chunk).unwrap();
+            }
+            let kinship = preview.kinship();
+            assert_eq!((kinship.descends, kinship.may_replace), expected);
+            assert_eq!(kinship, leader.kinship(&own));
+            assert_eq!(preview.digest(), leader.digest());
+        }
     }
 
     #[test]

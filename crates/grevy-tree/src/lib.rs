@@ -36,6 +36,7 @@ pub mod znode;
 pub use apply::{Applied, AppliedOp, OrphanEphemeral, Progress};
 pub use change::{Change, ChangeKind};
 pub use charset::{Charset, Encoding};
+pub use descent::Kinship;
 pub use ephemeral_type::EphemeralType;
 pub use hindsight::Hindsight;
 pub use loader::{Fed, LoadError, Loader};

@@ -11,12 +11,14 @@
 mod batch;
 mod builder;
 mod decoder;
+mod preview;
 mod tally;
 mod unindexed;
 
 pub use batch::Batch;
 pub use builder::Builder;
 pub use decoder::{BodyDecoder, Decoded};
+pub use preview::Preview;
 pub use tally::Tally;
 
 use crate::tree::{Tree, TreeConfig};

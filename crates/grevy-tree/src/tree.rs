@@ -98,6 +98,15 @@ impl Tree {
         tree
     }
 
+    /// Creates a tree that takes the place of this one while another is loaded. It has only a root, which nobody may access.
+    pub fn stand_in(&self) -> Self {
+        let mut tree = Self::without_znodes(self.config.clone());
+        tree.last_zxid = self.last_zxid;
+        let closed = tree.acls.add_unknown();
+        tree.insert(NO_PARENT, "", Some(b""), closed, &StatPersisted::default());
+        tree
+    }
+
     /// Creates a tree without any znode. The root has to be inserted first.
     pub(crate) fn without_znodes(config: TreeConfig) -> Self {
         Self {

@@ -108,3 +108,24 @@ fn read_only_mode_ends_when_there_is_a_leader() {
     cluster.run_for(Duration::from_secs(1));
     cluster.check_agreement();
 }
+
+#[test]
+fn no_read_is_served_before_the_snapshot_of_a_lost_leader_is_installed() {
+    let mut cluster = left_alone();
+    cluster.start(1);
+    cluster.start(2);
+    cluster.all_serve(SECONDS);
+    cluster.kill(0);
+    cluster.wipe(0);
+    cluster.start(0);
+    cluster.run_until("a snapshot", SECONDS, |c| c.node(0).peer().is_rewriting());
+    cluster.stuck.insert(0);
+    cluster.kill(1);
+    cluster.kill(2);
+    cluster.run_for(SECONDS);
+    assert_eq!(cluster.status(0), Some(Status::Joining));
+    cluster.stuck.clear();
+    cluster.run_until("read-only", SECONDS, |c| {
+        c.status(0) == Some(Status::ReadOnly)
+    });
+}

@@ -239,7 +239,7 @@ impl Call<'_> {
             PeerOutput::Became(Part::Looking { .. }) => {
                 // Data received from the last leader is of no use now. The log thread is told
                 // elsewhere.
-                self.after.forgotten = driver.peers.as_ref().and_then(Peers::take_received);
+                self.after.forgotten = driver.peers.as_ref().and_then(Peers::take_arrived);
             }
             PeerOutput::Configured { committed, .. } => {
                 let own = driver.node_config.server_id;

@@ -1,14 +1,17 @@
 //! Passes events from the connections with other servers on to the node.
 
 use super::Driver;
-use super::peers::discard;
+use crate::budget::Budget;
 use crate::peers::quorum::{Dial, Link};
 use crate::peers::{Events, LearnerPort};
+use crate::storage::arrived::Arrived;
 use crate::storage::log_queue::Received;
+use crate::tree_lock::TreeLock;
 use grevy_proto::ServerId;
 use grevy_proto::election::Notification;
 use grevy_proto::quorum::Packet;
 use grevy_zab::LinkId;
+use std::sync::Arc;
 
 impl Events for Driver {
     fn election_message(&self, from: ServerId, message: Notification) {
@@ -67,20 +70,29 @@ impl Events for Driver {
     }
 
     fn snapshot_received(&self, link: LinkId, received: Received) {
+        self.snapshot_arrived(link, received.into());
+    }
+
+    fn large_tree(&self) -> Option<Arc<TreeLock>> {
+        let has_room = Budget::default().has_room_beside(self.tree.read().memory());
+        (!has_room).then(|| self.tree.clone())
+    }
+
+    fn snapshot_arrived(&self, link: LinkId, arrived: Arrived) {
         let now = self.clock.now();
         self.with_peers(|peers| {
-            let zxid = received.zxid;
+            let zxid = arrived.zxid;
             let keeps = self.with_node(|node, _| node.peer().keeps_own_data());
-            if keeps && !received.tree.may_replace(&self.tree.read()) {
-                discard(Some(received));
+            if keeps && !arrived.kinship(&self.tree.read()).may_replace {
+                arrived.discard();
                 return self.with_node(|node, _| node.strange_snapshot_received(now));
             }
             let before = self.with_node(|node, _| {
-                let before = peers.received.lock().replace(received);
+                let before = peers.received.lock().replace(arrived);
                 node.snapshot_received(now, link, zxid);
                 before
             });
-            discard(before);
+            before.into_iter().for_each(Arrived::discard);
         });
     }
 

@@ -3,6 +3,7 @@
 use crate::peers::LearnerPort;
 use crate::peers::ports::Command;
 use crate::peers::quorum::{Dial, Link, Links};
+use crate::storage::arrived::Arrived;
 use crate::storage::log_queue::{LogItem, LogQueue, Received};
 use grevy_node::PeerOutput as Output;
 use grevy_proto::ServerId;
@@ -22,7 +23,7 @@ pub struct Peers {
     /// Number of the latest order to connect to a leader.
     dialled: AtomicU64,
     /// The latest snapshot received from the leader, until it is installed.
-    pub(super) received: Mutex<Option<Received>>,
+    pub(super) received: Mutex<Option<Arrived>>,
 }
 
 impl Peers {
@@ -83,7 +84,7 @@ impl Peers {
             }
             Output::InstallSnapshot { zxid, kept } => match self.received.lock().take() {
                 Some(received) if received.zxid == zxid => {
-                    log.push(LogItem::Install(Box::new(received), kept));
+                    log.push(LogItem::TakeOver(Box::new(received), kept));
                 }
                 _ => {
                     error!("stopping: the leader's snapshot {zxid} was not received");
@@ -144,8 +145,12 @@ impl Peers {
         }
     }
 
-    /// Takes the leader's snapshot that waits to be installed.
+    /// Takes the leader's snapshot that waits to be installed. Removes one that is not loaded yet.
     pub fn take_received(&self) -> Option<Received> {
+        self.take_arrived()?.into_loaded()
+    }
+
+    pub(super) fn take_arrived(&self) -> Option<Arrived> {
         self.received.lock().take()
     }
 
@@ -158,7 +163,6 @@ impl Peers {
 /// Removes a snapshot that will not be installed.
 pub fn discard(received: Option<Received>) {
     if let Some(received) = received {
-        // Best effort: the next start removes it, too.
-        let _ = received.file.discard();
+        Arrived::from(received).discard();
     }
 }

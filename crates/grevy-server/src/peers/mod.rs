@@ -11,7 +11,9 @@ pub mod reach;
 pub mod roster;
 pub mod secure;
 
+use crate::storage::arrived::Arrived;
 use crate::storage::log_queue::Received;
+use crate::tree_lock::TreeLock;
 use grevy_proto::ServerId;
 use grevy_proto::election::Notification;
 use grevy_proto::quorum::Packet;
@@ -19,6 +21,7 @@ use grevy_zab::LinkId;
 use listening::ListenAddress;
 use quorum::Dial;
 use roster::RosterEntry;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A port at which learners find the server that they follow.
@@ -93,6 +96,16 @@ pub trait Events: Send + Sync {
     fn join_lags(&self, _link: LinkId) {}
     /// The snapshot after a SNAP packet was received completely.
     fn snapshot_received(&self, link: LinkId, received: Received);
+    /// Like [`Events::snapshot_received`]. Beside a [large tree](Events::large_tree), the snapshot is not loaded yet.
+    fn snapshot_arrived(&self, link: LinkId, arrived: Arrived) {
+        if let Some(received) = arrived.into_loaded() {
+            self.snapshot_received(link, received);
+        }
+    }
+    /// Returns this server's tree if that leaves no room for another one. Implement [`Events::snapshot_arrived`], too.
+    fn large_tree(&self) -> Option<Arc<TreeLock>> {
+        None
+    }
     /// There was no room for a leader's snapshot, with these words.
     fn snapshot_without_room(&self, link: LinkId, why: String);
     /// A known link has ended without being hung up.

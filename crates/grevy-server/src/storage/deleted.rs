@@ -40,6 +40,13 @@ pub struct Needed {
     snapshot: Option<Zxid>,
 }
 
+impl Needed {
+    /// Whether some data is only in memory, because files were deleted.
+    pub(super) fn lacks_data(&self) -> bool {
+        self.snapshot.is_some()
+    }
+}
+
 /// Looks for missing files while the log's thread runs.
 #[derive(Default)]
 pub struct Lookout {
@@ -238,6 +245,10 @@ pub fn save(shared: &Shared) -> bool {
 }
 
 fn find_lost(shared: &Shared) -> Option<Lost> {
+    // A load has failed, and the memory has nothing to save.
+    if shared.tree.is_withdrawn() {
+        return None;
+    }
     let needed = shared.needed.lock();
     let disk = &**shared.store.disk();
     let log = needed.log.map(names::log);

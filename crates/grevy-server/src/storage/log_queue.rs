@@ -7,6 +7,7 @@ mod vigil;
 pub use entries::Entries;
 pub use vigil::Vigil;
 
+use super::arrived::Arrived;
 use grevy_node::missed::Ask;
 use grevy_proto::{Epoch, Zxid};
 use grevy_storage::snapshot::SealedSnapshot;
@@ -50,6 +51,8 @@ pub enum LogItem {
     },
     /// Make a leader's snapshot the base of the history, and its state the server's.
     Install(Box<Received>, Vec<LogEntry>),
+    /// Like [`LogItem::Install`], but the snapshot may have to be loaded first.
+    TakeOver(Box<Arrived>, Vec<LogEntry>),
     /// Read transactions back for a learner.
     Read {
         /// The learner's connection.
@@ -91,7 +94,10 @@ impl fmt::Debug for Received {
 impl LogItem {
     /// Whether the task may delete logs.
     pub(super) fn rewrites(&self) -> bool {
-        matches!(self, Self::Truncate { .. } | Self::Install(..))
+        matches!(
+            self,
+            Self::Truncate { .. } | Self::Install(..) | Self::TakeOver(..)
+        )
     }
 
     /// Whether it has entries to be written.

@@ -267,7 +267,10 @@ fn write(
                 };
             }
             LogItem::Install(received, kept) => {
-                rewrite::install(shared, &mut files, *received, &kept)?;
+                rewrite::install(shared, &mut files, (*received).into(), &kept)?;
+            }
+            LogItem::TakeOver(arrived, kept) => {
+                rewrite::install(shared, &mut files, *arrived, &kept)?;
             }
             LogItem::Read { link, after, until } => {
                 if let Err(error) = rewrite::read(shared, link, after, until) {

@@ -1,6 +1,7 @@
 //! Reads and writes the data directories: recovery, the log, snapshots, and the deletion of old
 //! files.
 
+pub mod arrived;
 pub mod config_files;
 pub mod copies;
 pub mod deleted;

@@ -13,6 +13,7 @@ use crate::storage::snapshot_board::{SnapshotBoard, Written};
 use build::{Plan, build};
 use grevy_proto::{Epoch, Zxid};
 use grevy_storage::recovery::Start;
+use grevy_storage::snapshot::{SealedSnapshot, SnapshotError};
 use grevy_storage::{
     Disk, DiskError, DiskOp, Epochs, Log, OpenOptions, Opened, Recover, RecoveryError,
     SnapshotWriter, Store,
@@ -307,7 +308,11 @@ pub fn rebuild(
     store: &Store,
     tree: TreeConfig,
 ) -> Result<(Tree, Files), RecoverError> {
-    let plan = plan(config, tree.clone());
+    // The node still has its recent transactions.
+    let plan = Plan {
+        keep: 0,
+        ..plan(config, tree.clone())
+    };
     let read = |visitor: &mut dyn Recover| store.recover(visitor);
     let (recovered, built) = build(plan, read).map_err(RecoverError::Thread)?;
     let (log, epochs, recovered) = recovered.map_err(RecoverError::Storage)?;
@@ -325,6 +330,36 @@ pub fn rebuild(
         }
         Start::Empty | Start::Unknown => Err(RecoverError::NoData),
     }
+}
+
+/// Builds the state in a leader's snapshot, without any transaction behind it.
+///
+/// # Errors
+/// The outer error: no thread can be started.
+pub(super) fn load(
+    config: &Config,
+    file: &SealedSnapshot,
+    tree: TreeConfig,
+) -> io::Result<Result<Tree, SnapshotError>> {
+    let (read, built) = build(plan(config, tree), |visitor| file.read(visitor))?;
+    let built = read.and(built.tree.ok_or(SnapshotError::CutShort));
+    Ok(built.map(|(tree, _)| finish_received(tree)))
+}
+
+/// Finishes the tree from a leader's snapshot.
+pub(crate) fn finish_received(mut tree: Tree) -> Tree {
+    if let Some(paths) = first_of(tree.finish_recovery().iter()) {
+        warn!(
+            "the leader's snapshot lacks the access control list of {paths}; nobody may access such a znode"
+        );
+    }
+    tree
+}
+
+/// Frees a tree, so that any thread can use its memory. May stop other threads for a moment.
+pub(super) fn free(tree: Tree) {
+    drop(tree);
+    build::heap::trim();
 }
 
 /// Describes the snapshot in an existing file.

@@ -6,6 +6,7 @@ use super::disk_watch;
 use super::log_queue::LogQueue;
 use super::looking_back::Questions;
 use super::purging;
+use super::recovery;
 use super::snapshot_board::SnapshotBoard;
 use crate::clock::Clock;
 use crate::config::Config;
@@ -64,9 +65,7 @@ impl Shared {
 
     /// Replaces the tree.
     pub fn replace_tree(&self, tree: Tree) {
-        let before = std::mem::replace(&mut *self.tree.write(), tree);
-        // Freeing a large tree takes time, so do that without a lock.
-        drop(before);
+        recovery::free(self.tree.replace(tree));
     }
 
     /// Gives up a snapshot that is being written, and keeps others from starting until the guard is

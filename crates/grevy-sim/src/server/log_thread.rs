@@ -425,12 +425,19 @@ impl Server {
         let Some(run) = &mut self.run else {
             return Ok(());
         };
-        let Some(received) = run.received.take_if(|received| received.zxid == zxid) else {
+        let Some(mut received) = run.received.take_if(|received| received.zxid == zxid) else {
             return Err(format!("snapshot {zxid} was not received"));
         };
         let Some(log) = &mut run.log.log else {
             return Ok(());
         };
+        if !received.is_as_previewed(&run.tree) {
+            let what = format!("the preview of snapshot {zxid} differs from its tree");
+            ctx.history.violate("P29", what);
+        }
+        if self.index.is_multiple_of(2) {
+            received.reload()?;
+        }
         let is_given_up = run.node.peer().makes_way() && !run.tree.is_untouched();
         let goes_on = !is_given_up
             && received.tree.descends_from(&run.tree)

@@ -381,6 +381,7 @@ impl Server {
             quorum,
             store,
             node,
+            tree,
             ..
         } = run;
         let Some(end) = quorum.get_mut(&link) else {
@@ -390,7 +391,7 @@ impl Server {
             return false;
         }
         if let Some(receiving) = &mut end.receiving {
-            let (progress, used) = receiving.feed(&end.unread);
+            let (progress, used) = receiving.feed(tree, &end.unread);
             end.unread.drain(..used);
             return self.received(ctx, link, progress);
         }
@@ -444,7 +445,7 @@ impl Server {
             self.received += 1;
             let compression = ctx.options.compression;
             let number = self.received;
-            match Receiving::begin(store, &self.tree_config, zxid, number, compression) {
+            match Receiving::begin(store, tree, zxid, number, compression) {
                 Ok(receiving) => end.receiving = Some(receiving),
                 Err(_) if self.power_is_off(ctx) => return false,
                 Err(_) => {

@@ -1,20 +1,23 @@
 //! Receives a snapshot from the leader into a temporary file and a separate tree. Both replace the
-//! server's data once the snapshot is complete.
+//! server's data once the snapshot is complete. Each snapshot is also previewed, as by a server without memory for two trees.
 
 use super::Server;
 use super::snapshots::trailers;
+use crate::builder::Builder;
 use crate::net::LinkId;
 use crate::world::Context;
 use grevy_proto::quorum::SNAPSHOT_SIGNATURE;
 use grevy_proto::{Encode, Zxid};
 use grevy_storage::snapshot::{SealedSnapshot, SnapshotWriter};
 use grevy_storage::{Compression, DiskError, Store};
-use grevy_tree::{Fed, Loader, Tree, TreeConfig};
+use grevy_tree::loader::Preview;
+use grevy_tree::{Fed, Kinship, Loader, Tree};
 
 /// A snapshot that is being received.
 pub struct Receiving {
     zxid: Zxid,
     loader: Loader,
+    preview: Preview,
     writer: SnapshotWriter,
     /// Whether the body is complete, and only the signature is missing.
     is_loaded: bool,
@@ -28,6 +31,23 @@ pub struct Received {
     pub(super) tree: Tree,
     /// Index of the server that sent the snapshot.
     pub(super) from: usize,
+    /// The preview's verdict and digest.
+    previewed: (Kinship, i64),
+}
+
+impl Received {
+    /// Whether the preview agrees with a comparison of whole trees, at the time of the installation.
+    pub(super) fn is_as_previewed(&self, own: &Tree) -> bool {
+        self.previewed == (self.tree.kinship(own), self.tree.digest())
+    }
+
+    /// Builds the tree again from the file.
+    pub(super) fn reload(&mut self) -> Result<(), String> {
+        let mut builder = Builder::new(self.tree.config().clone());
+        self.sealed.read(&mut builder).map_err(|e| e.to_string())?;
+        self.tree = builder.finish();
+        Ok(())
+    }
 }
 
 /// Why a snapshot cannot be used.
@@ -49,14 +69,15 @@ pub(super) enum Progress {
 impl Receiving {
     pub(super) fn begin(
         store: &Store,
-        config: &TreeConfig,
+        own: &Tree,
         zxid: Zxid,
         number: u32,
         compression: Compression,
     ) -> Result<Self, DiskError> {
         Ok(Self {
             zxid,
-            loader: Loader::new(config.clone(), zxid),
+            loader: Loader::new(own.config().clone(), zxid),
+            preview: Preview::new(own, zxid, usize::MAX),
             writer: store.receive_snapshot(zxid, compression, number)?,
             is_loaded: false,
             failure: None,
@@ -69,7 +90,7 @@ impl Receiving {
     }
 
     /// Takes the snapshot's part of `bytes`, and returns its length.
-    pub(super) fn feed(&mut self, bytes: &[u8]) -> (Progress, usize) {
+    pub(super) fn feed(&mut self, own: &Tree, bytes: &[u8]) -> (Progress, usize) {
         if self.is_loaded {
             let signature = SNAPSHOT_SIGNATURE.to_bytes();
             return match bytes.get(..signature.len()) {
@@ -82,7 +103,7 @@ impl Receiving {
                 }
             };
         }
-        let used = match self.loader.feed(bytes) {
+        let used = match self.loader.feed(bytes).and(self.preview.feed(own, bytes)) {
             Ok(Fed::More) => bytes.len(),
             Ok(Fed::Done(used)) => {
                 self.is_loaded = true;
@@ -115,6 +136,7 @@ impl Receiving {
             sealed,
             tree,
             from,
+            previewed: (self.preview.kinship(), self.preview.digest()),
         })
     }
 }

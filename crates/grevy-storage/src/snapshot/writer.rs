@@ -2,12 +2,14 @@
 
 use super::Compression;
 use super::growing::{Growth, Reporter};
+use super::reader::{self, SnapshotError};
 use super::snappy::{self, BlockWriter};
 use super::trailer::{self, Trailers};
 use crate::disk::{Disk, DiskError, DiskOp, File, OpenMode};
 use crate::header;
 use crate::names;
 use crate::pace::PIECE;
+use crate::recovery::Recover;
 use flate2::write::GzEncoder;
 use grevy_proto::Zxid;
 use simd_adler32::Adler32;
@@ -30,7 +32,8 @@ pub struct SnapshotWriter {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     temporary: PathBuf,
-    name: String,
+    zxid: Zxid,
+    compression: Compression,
     file: Box<dyn File>,
     output: Output,
     /// Over all uncompressed bytes.
@@ -50,10 +53,22 @@ pub struct SealedSnapshot {
     dir: PathBuf,
     temporary: PathBuf,
     path: PathBuf,
+    zxid: Zxid,
+    compression: Compression,
     bytes: u64,
 }
 
 impl SealedSnapshot {
+    /// Hands the state in the file to `visitor`. The visitor's result is good only if this succeeds.
+    pub fn read(&self, visitor: &mut dyn Recover) -> Result<(), SnapshotError> {
+        visitor.begin(Some(self.zxid));
+        if self.compression == Compression::None {
+            visitor.snapshot_len(self.bytes);
+        }
+        let mut sink = |chunk: &[u8]| visitor.snapshot_chunk(chunk);
+        reader::read(&*self.disk, &self.temporary, self.compression, &mut sink).map(drop)
+    }
+
     /// Gives it its final name, durably.
     pub fn install(self) -> Result<SnapshotFile, DiskError> {
         let renamed = self.disk.rename(&self.temporary, &self.path);
@@ -132,14 +147,14 @@ impl SnapshotWriter {
         zxid: Zxid,
         compression: Compression,
     ) -> Result<Self, DiskError> {
-        let name = names::snapshot(zxid, compression);
         let opened = disk.open(&temporary, OpenMode::Create);
         let file = or_remove(&*disk, &temporary, opened)?;
         let mut writer = Self {
             disk,
             dir: dir.into(),
             temporary,
-            name,
+            zxid,
+            compression,
             file,
             output: Output::new(compression),
             sum: Adler32::new(),
@@ -168,7 +183,9 @@ impl SnapshotWriter {
         let ended = self.end(trailers).inspect_err(|_| self.part_readers());
         or_remove(&*self.disk, &self.temporary, ended)?;
         Ok(SealedSnapshot {
-            path: self.dir.join(&self.name),
+            path: self.dir.join(names::snapshot(self.zxid, self.compression)),
+            zxid: self.zxid,
+            compression: self.compression,
             disk: self.disk,
             dir: self.dir,
             temporary: self.temporary,

@@ -64,6 +64,11 @@ impl Batch {
         self.end.is_some()
     }
 
+    /// Bytes of the znodes' paths, data and metadata.
+    pub fn text_len(&self) -> usize {
+        self.text.len()
+    }
+
     pub(super) fn is_full(&self) -> bool {
         let items = self.sessions.len() + self.acls.len() + self.znodes.len();
         items >= MOST || self.text.len() >= FULL

@@ -15,8 +15,12 @@ pub struct Tally {
 impl Tally {
     /// Begins a body.
     pub fn new(config: &TreeConfig) -> Self {
+        Self::with(BodyDecoder::new(config))
+    }
+
+    pub(super) fn with(decoder: BodyDecoder) -> Self {
         Self {
-            decoder: BodyDecoder::new(config),
+            decoder,
             batch: Batch::default(),
             znodes: 0,
             digest: 0,
@@ -25,9 +29,19 @@ impl Tally {
 
     /// Reads the next bytes, however the input is cut. After an error, the sums are unusable.
     pub fn feed(&mut self, chunk: &[u8]) -> Result<Fed, LoadError> {
+        self.feed_and(chunk, |_| {})
+    }
+
+    /// Like [`Tally::feed`], and shows each batch to `visit`.
+    pub(super) fn feed_and(
+        &mut self,
+        chunk: &[u8],
+        mut visit: impl FnMut(&Batch),
+    ) -> Result<Fed, LoadError> {
         let mut used = 0;
         loop {
             let decoded = self.decoder.feed(&chunk[used..], &mut self.batch);
+            visit(&self.batch);
             self.znodes += self.batch.znodes.len();
             let digests = self.batch.znodes.iter().map(|znode| znode.digest);
             self.digest = digests.fold(self.digest, |sum, digest| sum.wrapping_add(digest.into()));

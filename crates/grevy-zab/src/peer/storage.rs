@@ -22,6 +22,11 @@ impl Peer {
         self.common.most_lag
     }
 
+    /// Whether the storage is cutting or replacing the history. The state must not be read meanwhile.
+    pub fn is_rewriting(&self) -> bool {
+        self.common.rewriting
+    }
+
     /// Reports that the log is durable up to `zxid`.
     pub fn log_synced(&mut self, now: Time, zxid: Zxid) {
         // The log may report transactions that were removed meanwhile.

@@ -36,7 +36,7 @@ pub(super) async fn download(
     let parts = admin.parts().clone();
     // A download must not end in the middle at a znode that the visitor may not read.
     let (place, checked) = apart_in(place, move || {
-        let mut walk = Walk::new(&path);
+        let mut walk = Walk::new(&parts, &path);
         while !walk.is_over() {
             walk.advance(&parts, &visitor, |_| 0)?;
         }
@@ -46,7 +46,7 @@ pub(super) async fn download(
     let (parts, visitor, path) = checked?;
     let (lines, body) = body::channel();
     tokio::task::spawn_blocking(move || {
-        let mut walk = Walk::new(&path);
+        let mut walk = Walk::new(&parts, &path);
         while !walk.is_over() {
             let mut text = String::new();
             let put = |znode: &Znode<'_>| {
@@ -80,6 +80,8 @@ pub(super) async fn download(
 struct Walk {
     /// The next steps; the last one comes first.
     ahead: Vec<Step>,
+    /// The tree in which the walk began. Another tree has its children in other places.
+    generation: u64,
 }
 
 enum Step {
@@ -98,8 +100,9 @@ enum Step {
 }
 
 impl Walk {
-    fn new(path: &str) -> Self {
+    fn new(parts: &Parts, path: &str) -> Self {
         Self {
+            generation: parts.tree.generation(),
             ahead: vec![Step::Znode(path.to_owned())],
         }
     }
@@ -115,7 +118,10 @@ impl Walk {
         visitor: &Visitor,
         mut visit: impl FnMut(&Znode<'_>) -> usize,
     ) -> Result<(), Refused> {
-        let tree = parts.tree.read();
+        let Some(tree) = parts.tree.read_same(self.generation) else {
+            let text = "This server is taking over its leader's data; start the download again";
+            return Err(Refused(StatusCode::SERVICE_UNAVAILABLE, text.to_owned()));
+        };
         let (mut steps, mut bytes) = (0, 0);
         while steps < SLICE && bytes < LONG {
             steps += 1;

@@ -1,20 +1,19 @@
-//! Receives a snapshot from the leader, and writes and loads it at the same time. Source:
-//! `Learner.syncWithLeader`, case SNAP.
+//! Receives a snapshot from the leader, and writes and loads it at the same time. Beside a large tree, the snapshot is loaded
+//! only when it is installed. Source: `Learner.syncWithLeader`, case SNAP.
 
 use crate::config::Storage;
-use crate::printable::first_of;
-use crate::storage::log_queue::Received;
-use crate::storage::options;
-use crate::storage::{copies, replaced};
+use crate::storage::arrived::{Arrived, State};
+use crate::storage::{copies, options, recovery, replaced};
+use crate::tree_lock::TreeLock;
 use grevy_proto::quorum::SNAPSHOT_SIGNATURE;
 use grevy_proto::{Encode, Zxid};
 use grevy_storage::{Compression, DiskError, SnapshotWriter, Store};
-use grevy_tree::loader::LoadError;
-use grevy_tree::{Fed, Loader, Tree, TreeConfig};
+use grevy_tree::loader::{LoadError, Preview};
+use grevy_tree::{Fed, Loader, TreeConfig};
 use std::fmt;
 use std::io;
+use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
-use tracing::warn;
 
 /// Chunks that may wait to be loaded. More stay in the socket.
 const AHEAD: usize = 8;
@@ -76,22 +75,28 @@ impl From<DiskError> for ReceiveError {
 /// A snapshot that is being received.
 pub(super) struct Incoming {
     chunks: mpsc::Sender<Vec<u8>>,
-    done: oneshot::Receiver<Result<(Received, Vec<u8>), ReceiveError>>,
+    done: oneshot::Receiver<Result<(Arrived, Vec<u8>), ReceiveError>>,
 }
 
 impl Incoming {
     /// Starts a thread that receives the snapshot at `zxid`. Each needs a different `number`.
+    /// `large`: this server's tree, if that leaves no room for another one.
     ///
     /// # Errors
     /// If no thread can be started.
-    pub(super) fn begin(snapshots: SnapshotSettings, zxid: Zxid, number: u32) -> io::Result<Self> {
+    pub(super) fn begin(
+        snapshots: SnapshotSettings,
+        large: Option<Arc<TreeLock>>,
+        zxid: Zxid,
+        number: u32,
+    ) -> io::Result<Self> {
         let (chunks, received) = mpsc::channel(AHEAD);
         let (report, done) = oneshot::channel();
         std::thread::Builder::new()
             .name("take-snapshot".to_owned())
             .spawn(move || {
                 // An error means that the link has ended.
-                let taken = snapshots.take_up(zxid, number, received);
+                let taken = snapshots.take_up(large.as_deref(), zxid, number, received);
                 let _ = report.send(taken.map_err(|error| snapshots.make_room(error)));
             })?;
         Ok(Self { chunks, done })
@@ -109,7 +114,7 @@ impl Incoming {
     }
 
     /// Waits until the snapshot is durable. Also returns the bytes that came after it.
-    pub(super) async fn finish(self) -> Result<(Received, Vec<u8>), ReceiveError> {
+    pub(super) async fn finish(self) -> Result<(Arrived, Vec<u8>), ReceiveError> {
         drop(self.chunks);
         self.done.await.unwrap_or(Err(ReceiveError::CutShort))
     }
@@ -135,18 +140,23 @@ impl SnapshotSettings {
 
     fn take_up(
         &self,
+        large: Option<&TreeLock>,
         zxid: Zxid,
         number: u32,
         mut chunks: mpsc::Receiver<Vec<u8>>,
-    ) -> Result<(Received, Vec<u8>), ReceiveError> {
+    ) -> Result<(Arrived, Vec<u8>), ReceiveError> {
         let mut writer = self
             .store
             .receive_snapshot(zxid, self.compression, number)?;
-        match self.load(zxid, &mut writer, &mut chunks) {
-            Ok((tree, rest)) => {
-                let trailers = options::trailers(&self.storage, zxid, tree.digest());
-                let file = writer.seal(trailers)?;
-                Ok((Received { zxid, tree, file }, rest))
+        let mut rest = Vec::new();
+        let read = self.read_body(large, zxid, |feed| {
+            rest = copy(&mut chunks, &mut writer, feed)?;
+            Ok(())
+        });
+        match read {
+            Ok((state, digest)) => {
+                let file = writer.seal(options::trailers(&self.storage, zxid, digest))?;
+                Ok((Arrived { zxid, file, state }, rest))
             }
             Err(error) => {
                 // Best effort: the next start removes it, too.
@@ -156,42 +166,56 @@ impl SnapshotSettings {
         }
     }
 
-    /// Reads the body and the signature. Also returns the bytes that came after them.
-    fn load(
+    /// Returns the state in the body that `source` feeds, and its digest.
+    fn read_body(
         &self,
+        large: Option<&TreeLock>,
         zxid: Zxid,
-        writer: &mut SnapshotWriter,
-        chunks: &mut mpsc::Receiver<Vec<u8>>,
-    ) -> Result<(Tree, Vec<u8>), ReceiveError> {
+        source: impl FnOnce(Feed<'_>) -> Result<(), ReceiveError>,
+    ) -> Result<(State, i64), ReceiveError> {
+        if let Some(own) = large {
+            let mut preview = Preview::new(&own.read(), zxid, self.field_limit);
+            source(&mut |chunk| preview.feed(&own.read(), chunk))?;
+            return Ok((State::InFile(preview.kinship()), preview.digest()));
+        }
         let mut loader = Loader::new(self.tree.clone(), zxid).field_limit(self.field_limit);
-        let mut rest = loop {
-            let mut chunk = chunks.blocking_recv().ok_or(ReceiveError::CutShort)?;
-            match loader.feed(&chunk).map_err(ReceiveError::Load)? {
-                Fed::More => writer.write(&chunk)?,
-                Fed::Done(used) => {
-                    writer.write(&chunk[..used])?;
-                    break chunk.split_off(used);
-                }
-            }
-        };
-        let signature = SNAPSHOT_SIGNATURE.to_bytes();
-        while rest.len() < signature.len() {
-            rest.extend(chunks.blocking_recv().ok_or(ReceiveError::CutShort)?);
-        }
-        if !rest.starts_with(&signature) {
-            return Err(ReceiveError::Signature);
-        }
-        rest.drain(..signature.len());
-        chunks.close();
-        while let Some(chunk) = chunks.blocking_recv() {
-            rest.extend(chunk);
-        }
-        let mut tree = loader.finish().map_err(ReceiveError::Load)?;
-        if let Some(paths) = first_of(tree.finish_recovery().iter()) {
-            warn!(
-                "the leader's snapshot lacks the access control list of {paths}; nobody may access such a znode"
-            );
-        }
-        Ok((tree, rest))
+        source(&mut |chunk| loader.feed(chunk))?;
+        let tree = recovery::finish_received(loader.finish().map_err(ReceiveError::Load)?);
+        let digest = tree.digest();
+        Ok((State::Loaded(Box::new(tree)), digest))
     }
+}
+
+/// Takes the next bytes, and tells where the body ends.
+type Feed<'a> = &'a mut dyn FnMut(&[u8]) -> Result<Fed, LoadError>;
+
+/// Copies the body to `writer` and `feed`, and checks the signature. Returns the bytes that came after both.
+fn copy(
+    chunks: &mut mpsc::Receiver<Vec<u8>>,
+    writer: &mut SnapshotWriter,
+    feed: Feed<'_>,
+) -> Result<Vec<u8>, ReceiveError> {
+    let mut rest = loop {
+        let mut chunk = chunks.blocking_recv().ok_or(ReceiveError::CutShort)?;
+        match feed(&chunk).map_err(ReceiveError::Load)? {
+            Fed::More => writer.write(&chunk)?,
+            Fed::Done(used) => {
+                writer.write(&chunk[..used])?;
+                break chunk.split_off(used);
+            }
+        }
+    };
+    let signature = SNAPSHOT_SIGNATURE.to_bytes();
+    while rest.len() < signature.len() {
+        rest.extend(chunks.blocking_recv().ok_or(ReceiveError::CutShort)?);
+    }
+    if !rest.starts_with(&signature) {
+        return Err(ReceiveError::Signature);
+    }
+    rest.drain(..signature.len());
+    chunks.close();
+    while let Some(chunk) = chunks.blocking_recv() {
+        rest.extend(chunk);
+    }
+    Ok(rest)
 }

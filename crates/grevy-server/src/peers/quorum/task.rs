@@ -192,7 +192,8 @@ impl Task {
             "receiving the leader's snapshot {zxid} from {}",
             self.link.address()
         );
-        let incoming = Incoming::begin(self.snapshots.clone(), zxid, self.link.id().0)?;
+        let (settings, large) = (self.snapshots.clone(), self.events.large_tree());
+        let incoming = Incoming::begin(settings, large, zxid, self.link.id().0)?;
         loop {
             let chunk = std::mem::take(&mut self.received);
             if !chunk.is_empty()
@@ -208,7 +209,7 @@ impl Task {
                 () = incoming.is_full() => break,
             }
         }
-        let (received, mut rest) = incoming.finish().await.map_err(|error| {
+        let (arrived, mut rest) = incoming.finish().await.map_err(|error| {
             if !matches!(error, ReceiveError::CutShort) {
                 warn!("{error}; asking for it again");
             }
@@ -224,7 +225,7 @@ impl Task {
         rest.append(&mut self.received);
         self.received = rest;
         self.link.hear();
-        self.events.snapshot_received(self.link.id(), received);
+        self.events.snapshot_arrived(self.link.id(), arrived);
         Ok(())
     }
 }

@@ -1,11 +1,11 @@
 //! Keeps this server's data before its leader's history replaces it: as a copy, or the files
 //! themselves under other names if there is no room for a copy.
 
+use crate::storage::arrived::Arrived;
 use crate::storage::shared::Shared;
 use grevy_proto::Zxid;
 use grevy_storage::aside::CopyOutcome;
 use grevy_storage::{DiskError, Log, Replaced};
-use grevy_tree::Tree;
 use tracing::{info, warn};
 
 /// Keeps a copy before the transactions above `to` are removed. Returns what becomes of the files.
@@ -36,29 +36,25 @@ pub(super) fn before_truncation(
     Ok(Replaced::Deleted)
 }
 
-/// Keeps a copy before the leader's state `next` replaces the one here. A server that only lagged
-/// behind loses nothing, and keeps no copy. Returns what becomes of the files.
-pub(super) fn before_installation(
-    shared: &Shared,
-    log: &Log,
-    next: &Tree,
-) -> Result<Replaced, DiskError> {
+/// Whether this server has only lagged behind, and loses nothing by the leader's state `next`.
+pub(super) fn is_included(shared: &Shared, log: &Log, next: &Arrived) -> bool {
     // The node's lock comes before the tree's.
     let makes_way = shared.node.makes_way();
     let (goes_on, applied) = {
         let tree = shared.tree.read();
         // Deleted znodes leave no trace that could be compared.
         let is_given_up = makes_way && !tree.is_untouched();
-        (next.descends_from(&tree) && !is_given_up, tree.last_zxid())
+        (
+            next.kinship(&tree).descends && !is_given_up,
+            tree.last_zxid(),
+        )
     };
     // The log may have more than the tree.
-    match goes_on && !shared.store.looks_acknowledged(log, applied) {
-        true => Ok(Replaced::Included),
-        false => set_aside(shared, log),
-    }
+    goes_on && !shared.store.looks_acknowledged(log, applied)
 }
 
-fn set_aside(shared: &Shared, log: &Log) -> Result<Replaced, DiskError> {
+/// Keeps a copy of a history that the leader may lack. Returns what becomes of the files.
+pub(super) fn set_aside(shared: &Shared, log: &Log) -> Result<Replaced, DiskError> {
     let limit = shared.config.storage.set_aside_bytes;
     let what = format!(
         "the leader's data replaces this server's, which ended at {} and had changes that the \

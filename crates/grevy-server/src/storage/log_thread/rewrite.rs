@@ -3,14 +3,16 @@
 
 use super::{aside, save_origin};
 use crate::budget::Budget;
-use crate::storage::log_queue::Received;
+use crate::storage::arrived::{Arrived, State};
 use crate::storage::recovery::{self, Files, RecoverError};
 use crate::storage::shared::Shared;
 use crate::storage::snapshot_board::Written;
 use grevy_proto::Zxid;
 use grevy_storage::epochs::EpochError;
 use grevy_storage::log::TruncateError;
-use grevy_storage::{DiskError, Log, LogError};
+use grevy_storage::snapshot::{SealedSnapshot, SnapshotError};
+use grevy_storage::{DiskError, Log, LogError, Replaced};
+use grevy_tree::Tree;
 use grevy_zab::{LinkId, LogEntry};
 use std::fmt;
 use std::io;
@@ -29,6 +31,7 @@ pub(super) enum RewriteError {
     Aside(DiskError),
     Truncate(Zxid, LogError),
     Rebuild(RecoverError),
+    Load(SnapshotError),
     Install(DiskError),
     Origin(EpochError),
     Log(LogError),
@@ -43,7 +46,7 @@ impl RewriteError {
             Self::Aside(error) | Self::Install(error) | Self::Origin(EpochError::Disk(error)) => {
                 error.is_full()
             }
-            Self::Origin(_) => false,
+            Self::Origin(_) | Self::Load(_) => false,
         }
     }
 }
@@ -57,6 +60,10 @@ impl fmt::Display for RewriteError {
             Self::Rebuild(error) => {
                 write!(f, "cannot rebuild the state from the storage: {error}")
             }
+            Self::Load(error) => write!(
+                f,
+                "cannot load the leader's snapshot from this server's disk: {error}"
+            ),
             Self::Aside(error) => write!(
                 f,
                 "cannot keep a copy of this server's data before the leader's replaces it: \
@@ -97,6 +104,11 @@ pub(super) fn truncate(
     if rebuild || refused.is_some() {
         // Recovery opens the files anew.
         drop(files);
+        let has_room = Budget::default().has_room_beside(shared.tree.read().memory());
+        // The node has dropped its clients only if it has asked for the rebuild.
+        if rebuild && !has_room && !shared.needed.lock().lacks_data() {
+            make_room(shared);
+        }
         let config = shared.tree.read().config().clone();
         let recovered = recovery::rebuild(&shared.config, &shared.store, config);
         let (tree, reopened) = recovered.map_err(RewriteError::Rebuild)?;
@@ -120,13 +132,21 @@ pub(super) fn truncate(
 pub(super) fn install(
     shared: &Shared,
     files: &mut Files,
-    received: Received,
+    arrived: Arrived,
     kept: &[LogEntry],
 ) -> Result<(), RewriteError> {
     let quiet = shared.stop_snapshot();
-    let Received { zxid, tree, file } = received;
-    let replaced = aside::before_installation(shared, &files.log, &tree);
-    let replaced = replaced.map_err(RewriteError::Aside)?;
+    let is_included = aside::is_included(shared, &files.log, &arrived);
+    let Arrived { zxid, file, state } = arrived;
+    // No file changes before the snapshot has proved whole.
+    let tree = match state {
+        State::Loaded(tree) => *tree,
+        State::InFile(_) => load(shared, &file)?,
+    };
+    let replaced = match is_included {
+        true => Replaced::Included,
+        false => aside::set_aside(shared, &files.log).map_err(RewriteError::Aside)?,
+    };
     if shared.node.makes_way() {
         let marked = files.epochs.mark_incomplete();
         marked.map_err(RewriteError::Install)?;
@@ -159,6 +179,26 @@ pub(super) fn install(
     });
     shared.node.snapshot_installed();
     Ok(())
+}
+
+/// Loads a leader's snapshot into the memory of this server's tree.
+fn load(shared: &Shared, file: &SealedSnapshot) -> Result<Tree, RewriteError> {
+    make_room(shared);
+    let config = shared.tree.read().config().clone();
+    match recovery::load(&shared.config, file, config) {
+        Ok(loaded) => loaded.map_err(RewriteError::Load),
+        Err(error) => Err(RewriteError::Rebuild(RecoverError::Thread(error))),
+    }
+}
+
+/// Frees the tree. If no other can be loaded then, the server restarts from its files.
+fn make_room(shared: &Shared) {
+    let tree = shared.tree.withdraw();
+    let mib = tree.memory() >> 20;
+    info!(
+        "freeing the tree ({mib} MiB) before the next one is loaded, because memory is short for both"
+    );
+    recovery::free(tree);
 }
 
 /// Logs how much room the files take that no longer belong to any history here. The server deletes

@@ -1,15 +1,16 @@
 //! Recovers a state with two threads: one reads and decodes the files, the other builds the tree.
 //! Allocations go back to the thread that made them, so neither waits for the allocator.
 
-mod heap;
+pub(super) mod heap;
 
+use crate::budget::Budget;
 use grevy_proto::txn::TxnEntry;
 use grevy_proto::{Decode, Zxid};
 use grevy_storage::snapshot::Fed;
 use grevy_storage::{Recover, Rejected};
 use grevy_tree::loader::{Batch, BodyDecoder, Builder, Decoded};
 use grevy_tree::{LoadError, Replay, Tree, TreeConfig};
-use grevy_zab::{LogEntry, MAX_HISTORY_BYTES};
+use grevy_zab::LogEntry;
 use heap::Heap;
 use std::collections::VecDeque;
 use std::io;
@@ -23,8 +24,8 @@ const AHEAD: usize = 32;
 const MOST_TXNS: usize = 256;
 /// Bytes of transactions that fill a batch.
 const FULL: usize = 1 << 18;
-/// Bytes of a batch from which on the reader waits until it is built.
-const HUGE: usize = 16 * FULL;
+/// Bytes of batches that may wait to be built, if all are as long as the last one.
+const AHEAD_BYTES: usize = 16 * FULL;
 
 /// Settings for building the tree.
 pub(super) struct Plan {
@@ -186,6 +187,7 @@ struct Reading {
     recent: VecDeque<LogEntry>,
     /// Size of `recent` in bytes.
     recent_len: usize,
+    most_recent_len: usize,
     spare_batches: Vec<Batch>,
     spare_txns: Vec<Vec<TxnEntry<'static>>>,
 }
@@ -211,6 +213,7 @@ impl Reading {
             loaded: None,
             recent: VecDeque::new(),
             recent_len: 0,
+            most_recent_len: Budget::default().read_back(),
             spare_batches: Vec::new(),
             spare_txns: Vec::new(),
         }
@@ -243,7 +246,9 @@ impl Reading {
     fn send_batch(&mut self) {
         let next = self.spare_batches.pop().unwrap_or_default();
         let batch = std::mem::replace(&mut self.batch, next);
+        let len = batch.text_len();
         self.send(Work::Body(batch));
+        self.await_room(len);
     }
 
     fn send_txns(&mut self) {
@@ -251,11 +256,15 @@ impl Reading {
             return;
         }
         let next = self.spare_txns.pop().unwrap_or_default();
-        let is_huge = std::mem::take(&mut self.txns_len) >= HUGE;
+        let len = std::mem::take(&mut self.txns_len);
         let txns = std::mem::replace(&mut self.txns, next);
         self.send(Work::Txns(txns));
-        while is_huge
-            && self.under_way > 0
+        self.await_room(len);
+    }
+
+    /// Waits for the builder after a batch of `len` bytes, so that long batches do not pile up.
+    fn await_room(&mut self, len: usize) {
+        while self.under_way * len >= AHEAD_BYTES
             && let Ok(used) = self.back.recv()
         {
             self.take_back(used);
@@ -268,7 +277,7 @@ impl Reading {
             return;
         }
         self.recent_len += entry.len();
-        while (self.recent.len() == self.plan.keep || self.recent_len > MAX_HISTORY_BYTES)
+        while (self.recent.len() == self.plan.keep || self.recent_len > self.most_recent_len)
             && let Some(oldest) = self.recent.pop_front()
         {
             self.recent_len -= oldest.bytes.len();

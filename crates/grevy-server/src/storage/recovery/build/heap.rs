@@ -13,6 +13,12 @@ pub(super) const LARGE: u64 = 128 << 20;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub(super) use glibc::Heap;
 
+/// Returns the pages of a freed tree to the system. glibc would keep them for the threads that built that tree.
+pub fn trim() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    glibc::malloc_trim(0);
+}
+
 /// Does nothing.
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
 pub(super) struct Heap;
@@ -49,7 +55,7 @@ mod glibc {
 
     unsafe extern "C" {
         safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
-        safe fn malloc_trim(pad: usize) -> c_int;
+        pub safe fn malloc_trim(pad: usize) -> c_int;
         fn sbrk(increment: isize) -> *mut c_void;
         fn madvise(start: *mut c_void, len: usize, advice: c_int) -> c_int;
     }

@@ -221,7 +221,7 @@ fn large_transactions_are_kept_only_as_far_as_the_history_has_room() {
         for zxid in 1..=5 {
             let mut entry = entry(zxid);
             if let Txn::Create(create) = &mut entry.txn {
-                create.data = Some(vec![0; MAX_HISTORY_BYTES / 3].into());
+                create.data = Some(vec![0; Budget::default().read_back() / 3].into());
             }
             visitor.txn(Zxid(zxid), &entry.to_bytes()).unwrap();
         }

@@ -1,0 +1,145 @@
+"""Servers whose memory has no room for a second tree, while their history is cut or replaced."""
+
+import http.client
+import shutil
+import subprocess
+import urllib.request
+
+import pytest
+
+from harness import records
+from harness.ports import free_port
+from harness.waiting import wait_until
+from harness.wire import Op
+from test_memory import memory
+from test_narrow_links import connected, lacks
+from test_packages import built
+
+COUNT = 20_000
+AT_ONCE = 100
+VALUE = bytes(range(250)) * 20
+TREE = COUNT * len(VALUE)
+FREED = "freeing the tree"
+
+
+def ensemble_of(new_ensemble, granted, third="grevy", network=None, compression=""):
+    """Returns servers that send snapshots instead of their logs. Servers 1 and 2 are `granted` so much memory."""
+    properties = {"zookeeper.snapshotSizeFactor": "-1", "zookeeper.snapshot.compression.method": compression}
+    config = {"initLimit": "240", "syncLimit": "240", "maxSessionTimeout": "100000"}
+    ensemble = new_ensemble("grevy", "grevy", third, config=config, properties=properties, network=network)
+    for sid in (1, 2):
+        ensemble[sid].environment = {"GREVY_MEMORY": granted}
+    return ensemble
+
+
+def least_that_is_large(new_ensemble, **options):
+    """Returns servers led by 3, with a tenth of the tree and the least memory."""
+    ensemble = ensemble_of(new_ensemble, "32M", **options).start_led_by(3)
+    fill(ensemble[3].port, COUNT // 10)
+    ensemble.await_same()
+    return ensemble
+
+
+def fill(port, count):
+    with connected(port) as wire:
+        for first in range(0, count, AT_ONCE):
+            numbers = range(first, first + AT_ONCE)
+            wire.ok(Op.MULTI, records.multi((Op.CREATE, records.create(f"/{it}", VALUE)) for it in numbers))
+
+
+def write_more_than_the_leader_remembers(ensemble):
+    with connected(ensemble[3].port) as wire:
+        for number in range(700):
+            wire.send(Op.CREATE, records.create(f"/missed{number}"))
+        assert {wire.receive().err for _ in range(700)} == {0}
+
+
+@pytest.fixture(params=["built", "packaged"])
+def large(request, new_ensemble, tmp_path):
+    ensemble = ensemble_of(new_ensemble, "192M", third="java" if request.param == "beside java" else "grevy")
+    if request.param == "packaged":
+        subprocess.run(["tar", "-xzf", built("*linux-amd64.tar.gz"), "-C", tmp_path], check=True)
+        [program] = tmp_path.glob("*/bin/grevy")
+        ensemble[1].binary = ensemble[2].binary = lambda: program
+    fill(ensemble.start_led_by(2).port(2), COUNT)
+    ensemble.await_same()
+    return ensemble
+
+
+def test_a_snapshot_replaces_a_large_tree_without_memory_for_both(large):
+    large.stop(1)
+    write_more_than_the_leader_remembers(large)
+    large.start(1).await_same()
+    assert large.log_says(1, FREED)
+    assert memory(large[1], "VmHWM") < 1.8 * TREE
+    assert not (large[1].data / "set-aside").exists()
+    with connected(large.port(1)) as wire:
+        assert not lacks(wire, "/missed699") and not lacks(wire, f"/{COUNT - 1}")
+
+
+@pytest.mark.parametrize("large, how", [("built", "A copy is kept"), ("beside java", "taking back")], indirect=["large"])
+def test_a_killed_leader_takes_back_its_last_write_without_memory_for_two_trees(large, how):
+    with connected(large.port(2)) as wire:
+        large.pause(1)
+        large.pause(3)
+        wire.send(Op.CREATE, records.create("/never-agreed"))
+        logs = (large[2].data / "version-2").glob
+        wait_until(lambda: any(b"/never-agreed" in it.read_bytes() for it in logs("log.*")), "the write is logged")
+        large.kill(1, 2, 3)
+    large.start(1, 3).start(2).await_same()
+    assert large.log_says(2, how)
+    assert memory(large[2], "VmHWM") < 1.8 * TREE
+    with connected(large.port(2)) as wire:
+        assert lacks(wire, "/never-agreed") and not lacks(wire, f"/{COUNT - 1}")
+
+
+@pytest.mark.parametrize("leader, compression", [("java", ""), ("grevy", "gz"), ("grevy", "snappy")])
+def test_a_snapshot_that_is_loaded_from_its_file_has_the_leaders_tree(new_ensemble, leader, compression):
+    ensemble = least_that_is_large(new_ensemble, third=leader, compression=compression)
+    ensemble.stop(1)
+    write_more_than_the_leader_remembers(ensemble)
+    ensemble.start(1).await_same()
+    assert ensemble.log_says(1, FREED)
+    assert ensemble.tree_differences() == []
+    ensemble.kill(1)
+    ensemble.start(1).await_same()
+    assert not ensemble.log_says(1, "digest mismatch")
+
+
+def test_a_snapshot_that_cannot_be_loaded_leaves_the_files_as_they_were(new_ensemble, network):
+    ensemble = least_that_is_large(new_ensemble, network=network)
+    ensemble.stop(1)
+    write_more_than_the_leader_remembers(ensemble)
+    folder = ensemble[1].data / "version-2"
+    network.narrow(300_000, (3, 1))
+    ensemble.spawn(1)
+    [arriving] = wait_until(
+        lambda: [it for it in folder.glob("grevy.snapshot.received.*") if it.stat().st_size], "a snapshot arrives"
+    )
+    with arriving.open("r+b") as file:
+        file.write(b"rot")
+    network.narrow(100_000_000, (3, 1))
+    ensemble.await_log(1, "cannot load the leader's snapshot")
+    # A server that ends writes a missing snapshot anew, but must not write one of the freed tree.
+    [snapshot] = folder.glob("snapshot.*")
+    moved = shutil.move(snapshot, folder.parent)
+    ensemble[1].process.terminate()
+    ensemble[1].process.wait(60)
+    assert list(folder.glob("snapshot.*")) == []
+    shutil.move(moved, snapshot)
+    ensemble.start(1).await_same()
+    assert ensemble.log_says(1, f"recovered {COUNT // 10 + 5} znodes")
+
+
+def test_a_download_fails_if_the_tree_is_replaced_meanwhile(new_ensemble, network):
+    ensemble, admin = ensemble_of(new_ensemble, "32M", network=network), free_port()
+    ensemble[1].config |= {"admin.enableServer": "true", "admin.serverPort": str(admin)}
+    fill(ensemble.start_led_by(3)[3].port, COUNT // 5)
+    ensemble.await_same()
+    with urllib.request.urlopen(f"http://127.0.0.1:{admin}/api/export?path=/", timeout=60) as download:
+        network.isolate(1, 2, 3, how="sever")
+        write_more_than_the_leader_remembers(ensemble)
+        network.heal()
+        ensemble.await_log(1, FREED)
+        with pytest.raises(http.client.IncompleteRead):
+            download.read()
