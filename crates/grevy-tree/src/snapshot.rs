@@ -5,6 +5,7 @@
 //! Java server wants parents before their children. Znodes created meanwhile are left out.
 //!
 //! Slices of znodes need only shared access to the tree, and go on beside reads. The head and the end need exclusive access.
+//! Old states that fill whole slices wait in a backlog, which needs exclusive access, too.
 //!
 //! This module writes a snapshot's body: sessions, access control lists, znodes. The file around it
 //! is written elsewhere.
@@ -13,6 +14,7 @@ use crate::acl_table::{self, AclTable};
 use crate::arena::{Arena, NO_PARENT};
 use crate::tree::Tree;
 use alloc::boxed::Box;
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::iter::repeat_with;
 use core::sync::atomic::Ordering::Relaxed;
@@ -53,6 +55,8 @@ impl Tree {
             written: repeat_with(AtomicU64::default).take(words).collect(),
             end: self.arena.end(),
             cursor: AtomicU32::new(0),
+            backlog: VecDeque::new(),
+            backlog_len: 0,
             buffer: Vec::new(),
             taken: AtomicUsize::new(0),
             line: Vec::new(),
@@ -66,7 +70,7 @@ impl Tree {
     }
 
     /// Appends the next part of the body to `out`: about `max_znodes` znodes, fewer if they are large,
-    /// and those that changed since the last slice. Returns whether more follows. Returns `false` also
+    /// and some that changed since the last slice. Returns whether more follows. Returns `false` also
     /// if no snapshot is in progress.
     pub fn snapshot_slice(&mut self, max_znodes: usize, out: &mut Vec<u8>) -> bool {
         let Some(progress) = &mut self.snapshot else {
@@ -74,6 +78,11 @@ impl Tree {
         };
         let full = out.len() + FULL;
         if progress.write_head(full, &mut self.acls, out) {
+            return true;
+        }
+        if let Some(slice) = progress.backlog.pop_front() {
+            progress.backlog_len -= slice.len();
+            out.extend_from_slice(&slice);
             return true;
         }
         if progress.advance(max_znodes.max(1), full, &self.arena, out) {
@@ -88,9 +97,21 @@ impl Tree {
     /// Like [`Tree::snapshot_slice`], for the slices between the head and the end. Only one thread may take slices.
     /// Returns `false` if [`Tree::snapshot_slice`] has to go on; `out` may have grown even then.
     pub fn snapshot_znodes(&self, max_znodes: usize, out: &mut Vec<u8>) -> bool {
-        let progress = self.snapshot.as_ref().filter(|it| it.head.is_none());
+        let progress = self
+            .snapshot
+            .as_ref()
+            .filter(|it| it.head.is_none() && it.backlog.is_empty());
         let full = out.len() + FULL;
         progress.is_some_and(|it| it.advance(max_znodes.max(1), full, &self.arena, out))
+    }
+
+    /// Takes the next slices at once and without a copy, as far as changed znodes have filled them.
+    pub fn take_snapshot_backlog(&mut self) -> VecDeque<Vec<u8>> {
+        let Some(progress) = self.snapshot.as_mut().filter(|it| it.head.is_none()) else {
+            return VecDeque::new();
+        };
+        progress.backlog_len = 0;
+        core::mem::take(&mut progress.backlog)
     }
 
     /// Whether a snapshot is in progress.
@@ -98,9 +119,11 @@ impl Tree {
         self.snapshot.is_some()
     }
 
-    /// Bytes of the znodes that were written ahead for the next slice of a snapshot, because they have changed.
+    /// Bytes of the znodes that were written ahead for the next slices of a snapshot, because they have changed.
     pub fn snapshot_ahead_len(&self) -> usize {
-        self.snapshot.as_ref().map_or(0, |it| it.ahead().len())
+        self.snapshot
+            .as_ref()
+            .map_or(0, |it| it.backlog_len + it.ahead().len())
     }
 
     /// Abandons the snapshot in progress.
@@ -122,7 +145,11 @@ pub(crate) struct Progress {
     end: u32,
     /// Ids below this are done.
     cursor: AtomicU32,
-    /// Encoded znodes for the next slice.
+    /// Whole slices of znodes that have changed, oldest first.
+    backlog: VecDeque<Vec<u8>>,
+    /// Bytes in `backlog`.
+    backlog_len: usize,
+    /// Encoded znodes for the slice behind these.
     buffer: Vec<u8>,
     /// Bytes at the start of `buffer` that a slice has already.
     taken: AtomicUsize,
@@ -142,6 +169,12 @@ impl Progress {
         let mut line = core::mem::take(&mut self.line);
         buffer.drain(..core::mem::take(self.taken.get_mut()));
         self.write(id, arena, &mut line, &mut buffer);
+        if buffer.len() >= FULL {
+            self.backlog_len += buffer.len();
+            // A copy has no spare room.
+            self.backlog.push_back(buffer.clone());
+            buffer.clear();
+        }
         (self.buffer, self.line) = (buffer, line);
     }
 
@@ -381,6 +414,38 @@ mod tests {
         assert!(out.ends_with(b"\0\0\0\x01/"));
         let len = out.len();
         assert!(!tree.snapshot_slice(1, &mut out) && out.len() == len);
+    }
+
+    #[test]
+    fn much_deleted_data_comes_in_short_slices_with_parents_first() {
+        let (mut tree, stat) = (tree(), StatPersisted::default());
+        let top = tree.insert(ROOT, "/a", None, OPEN, &stat);
+        let paths: Vec<_> = (0..120).map(|n| format!("/a/{n}")).collect();
+        for path in &paths {
+            tree.insert(top, path, Some(&[7; FULL / 3]), OPEN, &stat);
+        }
+        let (info, mut slices) = (tree.start_snapshot(), Vec::new());
+        let mut deletions = paths.rchunks(20);
+        for round in 0.. {
+            for path in deletions.next().unwrap_or_default() {
+                let id = tree.find(path).unwrap();
+                tree.preserve(id);
+                tree.remove(id, path);
+            }
+            if round % 3 == 0 {
+                slices.extend(tree.take_snapshot_backlog());
+            }
+            let mut slice = Vec::new();
+            let more = tree.snapshot_znodes(1, &mut slice) || tree.snapshot_slice(1, &mut slice);
+            slices.push(slice);
+            if !more {
+                break;
+            }
+        }
+        assert!(slices.iter().all(|slice| slice.len() < 2 * FULL));
+        let mut loader = Loader::new(tree.config().clone(), Zxid(0));
+        loader.feed(&slices.concat()).unwrap();
+        assert_eq!(loader.finish().unwrap().digest(), info.digest);
     }
 
     #[test]

@@ -10,6 +10,7 @@ use grevy_storage::DiskError;
 use grevy_storage::pace::{PIECE, Pace};
 use grevy_storage::snapshot::{SnapshotFile, SnapshotWriter};
 use grevy_tree::SnapshotInfo;
+use std::collections::VecDeque;
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Instant;
@@ -21,6 +22,8 @@ const SLICE: usize = 256;
 const REST: u32 = 4;
 /// Pause after a slice of an urgent snapshot.
 const URGENT_REST: u32 = 1;
+/// Slices of changed znodes in memory that make a snapshot urgent. Each has 128 KiB or more.
+const LONG_BACKLOG: usize = 32;
 
 /// The end of a snapshot that has not failed.
 enum Ended {
@@ -122,15 +125,19 @@ fn write(shared: &Shared, info: SnapshotInfo) -> Result<Ended, DiskError> {
     let mut pace = Pace::default();
     let mut rest = REST;
     let mut bytes = Vec::with_capacity(PIECE + (64 << 10));
+    let mut backlog = VecDeque::new();
     loop {
-        let Some(more) = slice(&shared.tree, &mut bytes, rest) else {
+        let Some(more) = slice(&shared.tree, &mut backlog, &mut bytes, rest) else {
             return writer.abort().map(|()| Ended::GivenUp);
         };
         if bytes.len() >= PIECE || !more {
             if more && shared.node.is_snapshot_superseded() {
                 return give_up(shared, writer).map(|()| Ended::Superseded);
             }
-            if rest == URGENT_REST || shared.node.is_snapshot_urgent() {
+            if rest == URGENT_REST
+                || backlog.len() >= LONG_BACKLOG
+                || shared.node.is_snapshot_urgent()
+            {
                 rest = URGENT_REST;
                 pace.hurry();
                 writer.hurry();
@@ -156,14 +163,25 @@ fn write(shared: &Shared, info: SnapshotInfo) -> Result<Ended, DiskError> {
 }
 
 /// Appends a slice of the tree to `bytes`, and pauses for `rest` times as long. Returns whether more
-/// will come; `None` if somebody else has given the snapshot up.
-fn slice(tree: &TreeLock, bytes: &mut Vec<u8>, rest: u32) -> Option<bool> {
+/// will come; `None` if somebody else has given the snapshot up. `backlog`: slices that were taken from the tree already.
+fn slice(
+    tree: &TreeLock,
+    backlog: &mut VecDeque<Vec<u8>>,
+    bytes: &mut Vec<u8>,
+    rest: u32,
+) -> Option<bool> {
+    if let Some(slice) = backlog.pop_front() {
+        bytes.extend_from_slice(&slice);
+        let is_given_up = tree.try_glance().is_some_and(|it| !it.is_taking_snapshot());
+        return (!is_given_up).then_some(true);
+    }
     if then_rest(tree.read(), rest, |tree| tree.snapshot_znodes(SLICE, bytes)) {
         return Some(true);
     }
     then_rest(tree.write(), rest, |tree| {
+        *backlog = tree.take_snapshot_backlog();
         tree.is_taking_snapshot()
-            .then(|| tree.snapshot_slice(SLICE, bytes))
+            .then(|| !backlog.is_empty() || tree.snapshot_slice(SLICE, bytes))
     })
 }
 
