@@ -51,8 +51,7 @@ impl Blobs {
 
     /// The memory that all strings take up, in bytes.
     pub(crate) fn memory(&self) -> usize {
-        let chunks = self.classes.iter().flat_map(|class| &class.chunks);
-        let chunks: usize = chunks.map(|chunk| chunk.bytes.capacity()).sum();
+        let chunks: usize = self.classes.iter().map(|class| class.memory).sum();
         chunks + self.large_len
     }
 
@@ -94,8 +93,9 @@ impl Blobs {
             {
                 Some(self.classes[class].slot_mut(blob.0, size))
             }
-            (Allocation::Large, Allocation::Large) if len == new_len => {
-                self.large[blob.0 as usize].bytes_mut()
+            (Allocation::Large, Allocation::Large) => {
+                let bytes = self.large[blob.0 as usize].resize(new_len);
+                bytes.inspect(|_| self.large_len = self.large_len - len + new_len)
             }
             _ => None,
         };
@@ -144,10 +144,19 @@ impl Large {
         }
     }
 
-    fn bytes_mut(&mut self) -> Option<&mut [u8]> {
+    /// Returns the string with `len` bytes for changing; `None` if that takes a new string.
+    fn resize(&mut self, len: usize) -> Option<&mut [u8]> {
         match self {
-            Self::Own(bytes) => Some(bytes),
-            Self::Shared(string) => string.bytes_mut(),
+            // A resized block stays in its heap. Other threads could not use the room of a freed one with glibc.
+            Self::Own(bytes) if len < LongData::SHORTEST => {
+                let mut resized = core::mem::take(bytes).into_vec();
+                resized.reserve_exact(len.saturating_sub(resized.len()));
+                resized.resize(len, 0);
+                *bytes = resized.into();
+                Some(bytes)
+            }
+            Self::Shared(string) if string.bytes().len() == len => string.bytes_mut(),
+            _ => None,
         }
     }
 }
@@ -162,6 +171,8 @@ struct Class {
     without_memory: Vec<u32>,
     /// The chunk that became empty last; it keeps its memory.
     spare: u32,
+    /// Bytes of all chunks.
+    memory: usize,
 }
 
 /// Memory for 256 slots; none after all became vacant and the memory was freed.
@@ -225,6 +236,7 @@ impl Class {
             used: 0,
             vacant: NO_SLOT,
         };
+        self.memory += self.chunks[number as usize].bytes.capacity();
         self.with_room.push(number);
         number
     }
@@ -245,7 +257,7 @@ impl Class {
         if chunk.used == 0 && self.spare != number {
             let spare = &mut self.chunks[self.spare as usize];
             if spare.used == 0 {
-                spare.bytes = Vec::new();
+                self.memory -= core::mem::take(&mut spare.bytes).capacity();
             }
             self.spare = number;
         }
@@ -356,6 +368,10 @@ mod tests {
         let chunks = &blobs.classes[0].chunks;
         let kept = chunks.iter().filter(|chunk| chunk.bytes.capacity() > 0);
         assert_eq!((chunks.len(), kept.count()), (4, 1));
+        assert_eq!(
+            blobs.memory(),
+            chunks.iter().map(|it| it.bytes.capacity()).sum()
+        );
     }
 
     fn length() -> impl Strategy<Value = usize> {

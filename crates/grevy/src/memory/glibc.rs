@@ -1,5 +1,6 @@
 //! The allocator of glibc.
 
+use grevy_server::metrics::process::memory_limit;
 use rustix::time::{ClockId, clock_gettime};
 use std::ffi::c_int;
 use std::num::NonZero;
@@ -28,12 +29,15 @@ pub fn return_when_free() {
     mallopt(M_TRIM_THRESHOLD, kept_mib << 20);
 }
 
-/// Returns a function for once a second, which returns the free pages between small blocks in a quiet moment.
+/// Returns a function for once a second, which returns the free pages between small blocks in a quiet moment, or if memory runs short.
 pub fn overdue_returner() -> impl FnMut() {
     let (mut lull, mut earliest) = (Lull::default(), Instant::now());
+    let mut shortage = Shortage::within(memory_limit());
     move || {
-        if lull.begins(processor_time()) && Instant::now() >= earliest {
+        let is_quiet = lull.begins(processor_time()) && Instant::now() >= earliest;
+        if shortage.grows(resident()) || is_quiet {
             earliest = trim();
+            shortage.trimmed = resident();
             lull = Lull::since(processor_time());
         }
     }
@@ -42,33 +46,54 @@ pub fn overdue_returner() -> impl FnMut() {
 /// Returns all free pages, which only glibc knows. That stops allocations: 70 ms for 730 MiB in large pieces, and
 /// 165 ms for 490 MiB in 54,000 pieces. Returns the earliest time for the next call.
 fn trim() -> Instant {
-    /// Fewest pages that are worth the stop.
-    const WORTHWHILE: u64 = 4096;
+    /// Fewest bytes that are worth the stop.
+    const WORTHWHILE: u64 = 16 << 20;
     /// A stop in vain is followed by a rest that is so many times as long. Each call looks at the same free blocks again.
     const REST: u32 = 2000;
     unsafe extern "C" {
         safe fn malloc_trim(pad: usize) -> c_int;
     }
-    let (before, start) = (resident_pages(), Instant::now());
+    let (before, start) = (resident(), Instant::now());
     malloc_trim(0);
     let took = start.elapsed();
-    match before.saturating_sub(resident_pages()) >= WORTHWHILE {
+    match before.saturating_sub(resident()) >= WORTHWHILE {
         true => start,
         false => start + took * REST,
     }
 }
 
-/// The pages that the process has; 0 if unknown.
-fn resident_pages() -> u64 {
+/// The bytes that the process has; 0 if unknown.
+fn resident() -> u64 {
     let sizes = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
     let resident = sizes.split(' ').nth(1);
-    resident.and_then(|pages| pages.parse().ok()).unwrap_or(0)
+    let pages: u64 = resident.and_then(|pages| pages.parse().ok()).unwrap_or(0);
+    pages * rustix::param::page_size() as u64
 }
 
 fn processor_time() -> Duration {
     clock_gettime(ClockId::ProcessCPUTime)
         .try_into()
         .unwrap_or_default()
+}
+
+/// Notices that the process grows towards its limit. Each thread has a heap, and cannot use the free pages of the others.
+struct Shortage {
+    /// The memory that the process may use; 0 if unknown.
+    limit: u64,
+    /// The bytes that the process had after free pages were last returned.
+    trimmed: u64,
+}
+
+impl Shortage {
+    fn within(limit: u64) -> Self {
+        Self { limit, trimmed: 0 }
+    }
+
+    /// Whether the process has three quarters of its limit, and has grown by a quarter of the room that it had left.
+    fn grows(&self, resident: u64) -> bool {
+        let step = (self.limit.saturating_sub(self.trimmed) / 4).max(self.limit / 64);
+        self.limit > 0 && resident > (self.limit / 4 * 3).max(self.trimmed + step)
+    }
 }
 
 /// Finds the first quiet second after much work.
@@ -103,6 +128,20 @@ impl Lull {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_process_near_its_limit_is_short_only_after_it_has_grown() {
+        for (trimmed, most) in [(0, 96), (96, 104), (127, 129), (200, 202)] {
+            let grows = |resident| {
+                Shortage {
+                    limit: 128,
+                    trimmed,
+                }
+                .grows(resident)
+            };
+            assert_eq!([most, most + 1].map(grows), [false, true]);
+        }
+    }
 
     #[test]
     fn a_lull_is_a_quiet_second_after_a_busy_one() {
