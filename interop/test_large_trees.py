@@ -1,19 +1,23 @@
-"""Servers whose memory has no room for a second tree, while their history is cut or replaced."""
+"""Servers whose memory has no room for a second tree."""
 
 import http.client
+import random
 import shutil
 import subprocess
 import urllib.request
 
 import pytest
 
-from harness import records
+from harness import fourletter, records
+from harness.commands import run_grevy
 from harness.ports import free_port
 from harness.waiting import wait_until
 from harness.wire import Op
 from test_memory import memory
 from test_narrow_links import connected, lacks
 from test_packages import built
+from test_restore import back_up
+from test_small_memory import write_large_values
 
 COUNT = 20_000
 AT_ONCE = 100
@@ -40,11 +44,14 @@ def least_that_is_large(new_ensemble, **options):
     return ensemble
 
 
-def fill(port, count):
+def write_each(port, numbers, part):
     with connected(port) as wire:
-        for first in range(0, count, AT_ONCE):
-            numbers = range(first, first + AT_ONCE)
-            wire.ok(Op.MULTI, records.multi((Op.CREATE, records.create(f"/{it}", VALUE)) for it in numbers))
+        for first in range(0, len(numbers), AT_ONCE):
+            wire.ok(Op.MULTI, records.multi(part(f"/{it}") for it in numbers[first : first + AT_ONCE]))
+
+
+def fill(port, count):
+    write_each(port, range(count), lambda path: (Op.CREATE, records.create(path, VALUE)))
 
 
 def write_more_than_the_leader_remembers(ensemble):
@@ -87,7 +94,7 @@ def test_a_killed_leader_takes_back_its_last_write_without_memory_for_two_trees(
         wait_until(lambda: any(b"/never-agreed" in it.read_bytes() for it in logs("log.*")), "the write is logged")
         large.kill(1, 2, 3)
     large.start(1, 3).start(2).await_same()
-    assert large.log_says(2, how)
+    assert large.log_says(2, how) and large.log_says(2, FREED)
     assert memory(large[2], "VmHWM") < 1.8 * TREE
     with connected(large.port(2)) as wire:
         assert lacks(wire, "/never-agreed") and not lacks(wire, f"/{COUNT - 1}")
@@ -143,3 +150,62 @@ def test_a_download_fails_if_the_tree_is_replaced_meanwhile(new_ensemble, networ
         ensemble.await_log(1, FREED)
         with pytest.raises(http.client.IncompleteRead):
             download.read()
+
+
+def test_a_frozen_follower_gets_only_the_memory_that_the_leaders_tree_leaves(new_ensemble):
+    ensemble = ensemble_of(new_ensemble, "384M").start_led_by(2)
+    fill(ensemble.port(2), 2 * COUNT)
+    ensemble.await_same()
+    ensemble.pause(1)
+    write_large_values(ensemble.port(2), 90)
+    ensemble.resume(1)
+    ensemble.await_log(2, "the other end does not read")
+
+
+@pytest.fixture
+def server(new_server):
+    config = {"admin.enableServer": "true", "admin.serverPort": str(free_port()), "maxSessionTimeout": "100000"}
+    server = new_server(kind="grevy", config=config, properties={"zookeeper.snapCount": "1000"})
+    server.environment = {"GREVY_MEMORY": "192M"}
+    return server.start()
+
+
+def test_deletions_during_a_snapshot_take_no_second_tree(server):
+    files = (server.data / "version-2").glob
+    paths = [f"/{number}" for number in range(100)]
+    with connected(server.port) as wire:
+        for path in paths:
+            wire.ok(Op.CREATE, records.create(path, VALUE * (COUNT // 100)))
+        while not any(files("grevy.snapshot.*")):
+            wire.ok(Op.SET_DATA, records.set_data("/"))
+        wire.ok(Op.MULTI, records.multi((Op.DELETE, records.path_and_version(path)) for path in paths))
+    wait_until(lambda: not any(files("grevy.snapshot.*")), "the snapshot is complete")
+    assert memory(server, "VmHWM") < 1.6 * TREE
+    assert max(file.stat().st_size for file in files("snapshot.*")) > TREE
+
+
+def test_values_that_grow_after_a_restart_take_no_second_tree(server):
+    fill(server.port, COUNT)
+    server.stop()
+    numbers = random.Random(1).sample(range(COUNT), COUNT)
+    write_each(server.start().port, numbers, lambda path: (Op.SET_DATA, records.set_data(path, VALUE + bytes(100))))
+    assert memory(server, "VmHWM") < 1.9 * TREE
+
+
+def test_a_restore_without_room_for_the_backup_is_refused(server, tmp_path):
+    fill(server.port, COUNT + COUNT // 2)
+    port = f"--admin-port={server.config['admin.serverPort']}"
+    done = run_grevy(server, {}, "restore", back_up(server, port, tmp_path), port, "--yes")
+    assert done.returncode != 0 and "Give the servers more memory, or restore offline" in done.stderr
+    assert memory(server, "VmHWM") < 2.5 * TREE
+
+
+def test_access_control_lists_count_as_memory_of_the_tree(server):
+    def tree_bytes():
+        return int(fourletter.fields(server.ask("mntr"), "\t")["zk_tree_memory_used_bytes"])
+
+    with connected(server.port) as wire:
+        wire.ok(Op.CREATE, records.create("/a", acl=[records.Acl(31, "digest", f"{1:900000}:x")]))
+        with_list = tree_bytes()
+        wire.ok(Op.DELETE, records.path_and_version("/a"))
+    assert with_list - tree_bytes() > 900_000

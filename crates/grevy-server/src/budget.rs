@@ -40,9 +40,25 @@ impl Budget {
         Some((self.memory?.saturating_sub(tree) / 2).max(self.part(8)))
     }
 
-    /// Whether another tree may be built beside a `tree` of so many bytes. Half of the memory is for transactions that come meanwhile.
+    /// Whether another tree may be built beside a `tree` of so many bytes. Transactions that come meanwhile need room, too.
     pub(crate) fn has_room_beside(self, tree: usize) -> bool {
-        tree <= self.part(4)
+        let others = self.lag_behind_snapshot().clamp(self.part(4), self.part(2));
+        self.memory
+            .is_none_or(|memory| tree <= (memory - others) / 2)
+    }
+
+    /// The budget for transactions that wait beside a `tree` of so many bytes. Their shares assume a tree of a quarter at most.
+    pub(crate) fn beside(self, tree: usize) -> Self {
+        let scaled =
+            |memory: usize| memory.min((memory.saturating_sub(tree) / 3).saturating_mul(4));
+        Self {
+            memory: self.memory.map(scaled),
+        }
+    }
+
+    /// The tree of a backup that is restored: all that the server's `tree` leaves, except for a sixteenth of the memory.
+    pub(crate) fn backup(self, tree: usize) -> usize {
+        self.part(16).saturating_mul(15).saturating_sub(tree)
     }
 
     /// Answers and events that are not sent yet. The process can take half as much again: when many buffers double together,
@@ -130,6 +146,20 @@ mod tests {
     fn a_growing_tree_takes_room_from_clients_but_not_all() {
         let clients = [0, 512, 2048].map(|tree| Budget::of(1 << 30).clients(tree * MIB));
         assert_eq!(clients, [512, 256, 128].map(|mib| Some(mib * MIB)));
+    }
+
+    #[test]
+    fn transactions_get_two_thirds_of_what_a_large_tree_leaves() {
+        let waiting = |tree| Budget::of(1 << 30).beside(tree * MIB).lag_behind_snapshot() / MIB;
+        assert_eq!([0, 256, 724, 2048].map(waiting), [512, 512, 200, 64]);
+    }
+
+    #[test]
+    fn two_trees_may_take_half_of_a_small_memory_and_three_quarters_of_a_large_one() {
+        for (memory, most) in [(32, 8), (2048, 512), (4096, 1536), (65_536, 24_576)] {
+            let has_room = |tree| Budget::of(memory << 20).has_room_beside(tree * MIB);
+            assert_eq!([most, most + 1].map(has_room), [true, false]);
+        }
     }
 
     #[test]

@@ -8,6 +8,7 @@ pub mod alarm;
 mod call;
 mod clients;
 mod events;
+mod lag_limits;
 mod last_commit;
 mod long_requests;
 mod patience;

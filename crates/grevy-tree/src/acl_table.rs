@@ -28,6 +28,8 @@ pub(crate) struct AclTable {
     seed: u64,
     /// The number of lists whose content is known.
     known: usize,
+    /// The [sizes](AccessList::size) of these lists.
+    known_size: usize,
     listing: Listing,
     /// Long lists that were built for the present transaction.
     pub(crate) lent: Option<LongLists>,
@@ -73,6 +75,7 @@ impl AclTable {
             recent: OPEN,
             seed,
             known: 0,
+            known_size: 0,
             listing: Listing::default(),
             lent: None,
             open: Arc::new(AccessList::new(permission::OPEN.to_vec(), seed)),
@@ -121,6 +124,7 @@ impl AclTable {
 
     fn add(&mut self, list: Option<Arc<AccessList>>, hash: u32) -> u32 {
         self.known += usize::from(list.is_some());
+        self.known_size += list.as_ref().map_or(0, |list| list.size());
         let entry = SharedList {
             is_public: list.as_deref().is_some_and(|list| is_public(list)),
             list,
@@ -159,6 +163,7 @@ impl AclTable {
         }
         let list = entry.list.take();
         self.known -= usize::from(list.is_some());
+        self.known_size -= list.as_ref().map_or(0, |list| list.size());
         self.listing.preserve(number, list.as_ref());
         if let Some(lent) = &mut self.lent {
             lent.retire(list);
@@ -186,6 +191,12 @@ impl AclTable {
     /// Whether the list is missing from the snapshot that named it.
     pub(crate) fn is_unknown(&self, number: u32) -> bool {
         number != OPEN && self.entries[number as usize - 1].list.is_none()
+    }
+
+    /// The memory that the lists take up, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        let places = self.entries.len() * size_of::<SharedList>() + self.by_list.memory();
+        places + self.known * size_of::<AccessList>() + self.known_size
     }
 
     /// Whether any list is unknown.

@@ -86,6 +86,11 @@ impl Loader {
         }
     }
 
+    /// The [memory](Tree::memory) of the tree so far.
+    pub fn memory(&self) -> usize {
+        self.builder.memory()
+    }
+
     /// Returns the tree. After the log has been replayed on the tree, call
     /// [`Tree::finish_recovery`].
     pub fn finish(mut self) -> Result<Tree, LoadError> {

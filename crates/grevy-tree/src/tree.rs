@@ -188,9 +188,9 @@ impl Tree {
         (Znode::new(self, id).path(), next)
     }
 
-    /// The memory that the znodes take up, in bytes.
+    /// The memory that the znodes and their access control lists take up, in bytes.
     pub fn memory(&self) -> usize {
-        self.arena.memory() + self.index.memory()
+        self.arena.memory() + self.index.memory() + self.acls.memory()
     }
 
     /// Counts the ephemeral znodes of a session.

@@ -611,7 +611,7 @@ impl Learner {
         if self.phase != Phase::Serving {
             self.committed = zxid.max(self.committed);
             return match self.phase {
-                // Only now do transactions come for as long as the disk takes.
+                // From NEWLEADER on, transactions pile up until the disk is done.
                 Phase::Settling | Phase::Entering => {
                     self.unwritten.check_joining(common, self.committed)
                 }

@@ -44,12 +44,17 @@ impl Unwritten {
         let waiting = self.waiting(common.history.committed());
         let least = self.least.map_or(waiting, |least| least.min(waiting));
         self.least = Some(least);
-        within(waiting - least, common.most_lag)
+        within(
+            waiting - least,
+            common.most_lag,
+            "check the disk of the log",
+        )
     }
 
     /// Like [`Unwritten::check`], for a learner that joins. All that has waited behind its snapshot may come at once.
     pub fn check_joining(&self, common: &Common, committed: Zxid) -> Result<(), RoleEnded> {
-        within(self.waiting(committed), common.most_kept)
+        let advice = "pause bulk writes until this server has joined, and check its disks";
+        within(self.waiting(committed), common.most_kept, advice)
     }
 
     /// Bytes that wait for the disk. The oldest mark does not count: one transaction may have any size.
@@ -66,11 +71,11 @@ impl Unwritten {
     }
 }
 
-fn within(waiting: u64, limit: usize) -> Result<(), RoleEnded> {
+fn within(waiting: u64, limit: usize, advice: &str) -> Result<(), RoleEnded> {
     match waiting <= limit as u64 {
         true => Ok(()),
         false => Err(RoleEnded(format!(
-            "more than {} MiB of transactions wait for this server's disk; check the disk of the log",
+            "more than {} MiB of transactions wait for this server's disk; {advice}",
             limit >> 20
         ))),
     }

@@ -154,8 +154,7 @@ async fn elsewhere(admin: &Admin, command: &str, query: &str, has_tls: bool) -> 
 }
 
 async fn restore(parts: &Arc<Parts>, wish: Wish, body: Body) -> Result<Facts, Refusal> {
-    let loaded = upload::load(parts, body).await;
-    let loaded = loaded.map_err(|text| Refusal(StatusCode::INTERNAL_SERVER_ERROR, text))?;
+    let loaded = upload::load(parts, body).await?;
     let (here, ids) = (parts.clone(), wish.ids.clone());
     let done = apart(move || decide(&here, &wish, loaded)).await?;
     if let Some(zxid) = done.restored.zxid {

@@ -8,7 +8,8 @@ use std::fmt;
 
 /// A leader's snapshot, which is durable under a temporary name.
 pub struct Arrived {
-    pub(crate) zxid: Zxid,
+    /// The last transaction that is completely in the snapshot.
+    pub zxid: Zxid,
     pub(crate) file: SealedSnapshot,
     pub(crate) state: State,
 }
@@ -30,7 +31,7 @@ impl Arrived {
     }
 
     /// Returns the snapshot with its tree. Removes a snapshot that has none.
-    pub(crate) fn into_loaded(self) -> Option<Received> {
+    pub fn into_loaded(self) -> Option<Received> {
         let State::Loaded(tree) = self.state else {
             self.discard();
             return None;
@@ -43,7 +44,7 @@ impl Arrived {
     }
 
     /// Removes a snapshot that will not be installed.
-    pub(crate) fn discard(self) {
+    pub fn discard(self) {
         // Best effort: the next start removes the file, too.
         let _ = self.file.discard();
     }

@@ -245,10 +245,6 @@ pub fn save(shared: &Shared) -> bool {
 }
 
 fn find_lost(shared: &Shared) -> Option<Lost> {
-    // A load has failed, and the memory has nothing to save.
-    if shared.tree.is_withdrawn() {
-        return None;
-    }
     let needed = shared.needed.lock();
     let disk = &**shared.store.disk();
     let log = needed.log.map(names::log);
@@ -269,6 +265,14 @@ fn find_lost(shared: &Shared) -> Option<Lost> {
 }
 
 fn write_lost(shared: &Shared, lost: &Lost) -> bool {
+    if shared.tree.is_withdrawn() {
+        error!(
+            "files in {} are missing, and their data is no longer in memory. If somebody has deleted them, put them back",
+            shared.store.dirs().snapshots().display()
+        );
+        // Another attempt cannot help. The next start judges what is left.
+        return true;
+    }
     if let Some(path) = lost.log.as_ref().or(lost.snapshot.as_ref()) {
         warn!("{} was deleted; {ANEW}", path.display());
     }

@@ -61,6 +61,10 @@ impl Builder {
         self.complete_index().and(result)
     }
 
+    pub(super) fn memory(&self) -> usize {
+        self.tree.memory()
+    }
+
     /// Adds all znodes so far to the index. Fails with the first one that occurs twice.
     pub(super) fn complete_index(&mut self) -> Result<(), LoadError> {
         let tree = &mut self.tree;

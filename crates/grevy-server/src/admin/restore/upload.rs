@@ -1,14 +1,18 @@
 //! Reads a snapshot from the body of a request.
 
 use super::super::apart;
+use super::Refusal;
+use crate::budget::Budget;
 use crate::parts::Parts;
 use crate::storage::options::field_limit;
 use axum::body::{Body, Bytes};
+use axum::http::StatusCode;
 use grevy_proto::Zxid;
 use grevy_storage::Rejected;
 use grevy_storage::snapshot::{self, DigestValue, Fed, SnapshotInfo};
 use grevy_tree::{Loader, Tree};
 use hyper::body::Body as _;
+use std::fmt::Display;
 use std::future::poll_fn;
 use std::io::{self, Read};
 use std::pin::Pin;
@@ -33,8 +37,8 @@ pub(super) struct Loaded {
 /// Loads the snapshot in `body`, in memory.
 ///
 /// # Errors
-/// The reason why the body is no snapshot.
-pub(super) async fn load(parts: &Arc<Parts>, mut body: Body) -> Result<Loaded, String> {
+/// The reason why the body is no snapshot, or does not fit into memory.
+pub(super) async fn load(parts: &Arc<Parts>, mut body: Body) -> Result<Loaded, Refusal> {
     let (sender, pieces) = mpsc::channel(AHEAD);
     let parts = parts.clone();
     let read = apart(move || read(&parts, pieces));
@@ -57,15 +61,28 @@ pub(super) async fn load(parts: &Arc<Parts>, mut body: Body) -> Result<Loaded, S
         }
     };
     let (loaded, ()) = tokio::join!(read, pass_on);
-    loaded.map_err(|why| {
-        format!(
-            "Nothing has changed: the request is no usable snapshot: {why}. Check the file with \
-             `grevy verify`, or take an earlier backup"
-        )
-    })
+    loaded
 }
 
-fn read(parts: &Parts, pieces: mpsc::Receiver<Result<Bytes, String>>) -> Result<Loaded, String> {
+fn unusable(why: impl Display) -> Refusal {
+    let text = format!(
+        "Nothing has changed: the request is no usable snapshot: {why}. Check the file with \
+         `grevy verify`, or take an earlier backup"
+    );
+    Refusal(StatusCode::INTERNAL_SERVER_ERROR, text)
+}
+
+fn too_large(room: usize) -> Refusal {
+    let text = format!(
+        "Nothing has changed: the backup needs more than the {} MiB of memory that this server has beside its data. \
+         Give the servers more memory, or restore offline",
+        room >> 20
+    );
+    Refusal(StatusCode::INSUFFICIENT_STORAGE, text)
+}
+
+fn read(parts: &Parts, pieces: mpsc::Receiver<Result<Bytes, String>>) -> Result<Loaded, Refusal> {
+    let room = Budget::default().backup(parts.tree.read().memory());
     let config = parts.tree.read().config().clone();
     let mut loader = Loader::new(config, Zxid::ZERO).field_limit(field_limit(&parts.config));
     let upload = Upload {
@@ -73,16 +90,24 @@ fn read(parts: &Parts, pieces: mpsc::Receiver<Result<Bytes, String>>) -> Result<
         piece: Bytes::new(),
     };
     let info = snapshot::read_from(upload, &mut |chunk| {
+        if loader.memory() > room {
+            return Err(Rejected("it has no room".to_owned()));
+        }
         let fed = loader.feed(chunk);
         Ok(match fed.map_err(|error| Rejected(error.to_string()))? {
             grevy_tree::Fed::More => Fed::More,
             grevy_tree::Fed::Done(used) => Fed::Done(used),
         })
     });
-    let info = info.map_err(|error| error.to_string())?;
-    let mut tree = loader.finish().map_err(|error| error.to_string())?;
+    if loader.memory() > room {
+        return Err(too_large(room));
+    }
+    let info = info.map_err(unusable)?;
+    let mut tree = loader.finish().map_err(unusable)?;
     if let Some(path) = tree.finish_recovery().first() {
-        return Err(format!("it lacks the access control list of {path}"));
+        return Err(unusable(format!(
+            "it lacks the access control list of {path}"
+        )));
     }
     let warning = doubt(&tree, &info);
     let newest = || tree.znodes().map(|znode| znode.persisted().mzxid).max();

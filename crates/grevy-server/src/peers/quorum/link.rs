@@ -6,6 +6,7 @@
 
 use super::queue::{Front, Queue};
 use super::snapshot_out;
+use crate::budget::Budget;
 use crate::peers::Events;
 use crate::peers::connect::SHORTEST_SILENCE;
 use crate::wire::Writer;
@@ -58,6 +59,10 @@ struct Out {
 }
 
 impl Out {
+    fn has_lag_to_tell(&self) -> bool {
+        self.queue.join_lags() && self.told.is_none_or(|at| at.elapsed() >= PROGRESS)
+    }
+
     /// Fails if the queue was too long.
     fn check(&self) -> io::Result<()> {
         let Some(mib) = self.dropped.map(|bytes| bytes >> 20) else {
@@ -143,6 +148,10 @@ impl Link {
         out.is_streaming && out.queue.len() > out.queue.limit() / 16
     }
 
+    pub(super) fn set_budget(&self, budget: Budget) {
+        self.out.lock().queue.budget = budget;
+    }
+
     /// Queues a packet.
     pub fn push(&self, packet: &Packet) {
         self.push_all(std::slice::from_ref(packet));
@@ -201,7 +210,7 @@ impl Link {
             return;
         }
         match self.send(&mut out) {
-            Ok(Sent::All) if !out.is_ending => {}
+            Ok(Sent::All) if !out.is_ending && !out.has_lag_to_tell() => {}
             _ => self.woken.notify_one(),
         }
     }
@@ -264,7 +273,10 @@ impl Link {
                 // The other end closes now, or the time limit ends the link.
                 std::future::pending().await
             }
-            Sent::All => self.woken.notified().await,
+            Sent::All => {
+                self.tell_of_lag(events);
+                self.woken.notified().await;
+            }
             Sent::Some => {
                 self.socket.writable().await?;
                 // A learner is silent until UPTODATE has arrived behind a long queue. Only a reader empties a full socket.
@@ -319,7 +331,7 @@ impl Link {
     /// Tells the node if the learner's join lags. Call this only when the learner has taken bytes.
     fn tell_of_lag(&self, events: &dyn Events) {
         let mut out = self.out.lock();
-        if out.queue.join_lags() && out.told.is_none_or(|at| at.elapsed() >= PROGRESS) {
+        if out.has_lag_to_tell() {
             out.told = Some(Instant::now());
             drop(out);
             events.join_lags(self.id);

@@ -2,10 +2,11 @@
 
 use super::link::Link;
 use super::queue::{Crowd, Queue};
+use crate::budget::Budget;
 use crate::wire::{Reader, Wire};
 use grevy_zab::LinkId;
 use hashbrown::HashMap;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -19,6 +20,8 @@ pub struct Links {
     next: AtomicU32,
     removed: Notify,
     crowd: Crowd,
+    /// The limits of the queues for learners.
+    budget: Mutex<Budget>,
 }
 
 impl Links {
@@ -40,11 +43,19 @@ impl Links {
         };
         let queue = match dialled {
             true => Queue::to_leader(),
-            false => Queue::to_learner(self.crowd.clone()),
+            false => Queue::to_learner(self.crowd.clone(), *self.budget.lock()),
         };
         let link = Arc::new(Link::new(id, writer, queue, address, dialled, patience));
         map.insert(id, link.clone());
         (link, reader)
+    }
+
+    /// Sets the limits of all present and later queues for learners.
+    pub(crate) fn set_budget(&self, budget: Budget) {
+        *self.budget.lock() = budget;
+        for link in self.map.read().values().filter(|link| !link.is_dialled()) {
+            link.set_budget(budget);
+        }
     }
 
     pub(super) fn remove(&self, id: LinkId) {

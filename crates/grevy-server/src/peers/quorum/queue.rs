@@ -32,7 +32,7 @@ pub(super) type Crowd = Arc<()>;
 /// The queue of one link.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    budget: Budget,
+    pub budget: Budget,
     crowd: Crowd,
     place_in_crowd: Option<Weak<()>>,
     pieces: VecDeque<Piece>,
@@ -50,6 +50,8 @@ pub(super) struct Queue {
     /// Whether further missed transactions will come.
     is_in_diff: bool,
     join_lags: bool,
+    /// All bytes behind a snapshot until UPTODATE, sent or not. The learner holds these in memory.
+    behind_snapshot: Option<usize>,
     /// Bytes of the largest huge packet since the queue was last empty. Only a high `jute.maxbuffer` allows such packets.
     largest: usize,
 }
@@ -92,8 +94,9 @@ pub(super) enum Front<'a> {
 
 impl Queue {
     /// Returns an empty queue for a learner, beside the other queues of this server.
-    pub fn to_learner(crowd: Crowd) -> Self {
+    pub fn to_learner(crowd: Crowd, budget: Budget) -> Self {
         Self {
+            budget,
             crowd,
             ..Self::default()
         }
@@ -120,9 +123,13 @@ impl Queue {
         }
     }
 
-    /// Whether half of the usual limit has gathered behind the learner's history, and the queue has been long ever since.
+    /// Whether half of the usual limit has gathered behind the learner's history. That lasts while the queue is long,
+    /// or the learner installs its snapshot.
     pub fn join_lags(&self) -> bool {
         self.join_lags
+            || self
+                .behind_snapshot
+                .is_some_and(|len| len > self.budget.lag() / 2)
     }
 
     /// Whether the other end counts as lost.
@@ -170,7 +177,11 @@ impl Queue {
                 (self.is_catching_up, self.is_in_diff) = (true, true)
             }
             Packet::NewLeader { .. } => self.is_in_diff = false,
+            Packet::UpToDate => self.behind_snapshot = None,
             _ => {}
+        }
+        if let Some(behind) = &mut self.behind_snapshot {
+            *behind = behind.saturating_add(len);
         }
         if self.len == 0 {
             self.largest = 0;
@@ -224,6 +235,7 @@ impl Queue {
     pub fn push_snapshot(&mut self, zxid: Zxid) {
         self.pieces.push_back(Piece::Snapshot(zxid));
         self.is_catching_up = true;
+        self.behind_snapshot = Some(0);
     }
 
     /// Returns the next thing to send.
@@ -375,9 +387,10 @@ mod tests {
         let mut queue = small();
         queue.push_snapshot(Zxid(1));
         queue.pop();
+        queue.push(&Packet::UpToDate);
         for (added, sent, lags) in [
-            (32, 0, false),
-            (1, 0, true),
+            (31, 0, false),
+            (2, 0, true),
             (0, 30, true),
             (0, 2, false),
             (40, 0, false),
@@ -386,6 +399,21 @@ mod tests {
             send(&mut queue, sent * MIB);
             assert_eq!(queue.join_lags(), lags, "{} bytes", queue.len());
         }
+    }
+
+    #[test]
+    fn a_join_lags_with_an_empty_queue_while_the_learner_installs_its_snapshot() {
+        let mut queue = small();
+        queue.push_snapshot(Zxid(1));
+        queue.pop();
+        let lags = [20, 12, 1].map(|added| {
+            inform(&mut queue, added, MIB);
+            send(&mut queue, usize::MAX);
+            queue.join_lags()
+        });
+        assert_eq!(lags, [false, false, true]);
+        queue.push(&Packet::UpToDate);
+        assert!(!queue.join_lags());
     }
 
     #[test]

@@ -60,6 +60,10 @@ impl fmt::Display for RewriteError {
             Self::Rebuild(error) => {
                 write!(f, "cannot rebuild the state from the storage: {error}")
             }
+            Self::Load(SnapshotError::Body(error)) => write!(
+                f,
+                "cannot load the leader's snapshot: {error}. If that repeats, check the leader's files with `grevy verify`"
+            ),
             Self::Load(error) => write!(
                 f,
                 "cannot load the leader's snapshot from this server's disk: {error}"
@@ -106,7 +110,7 @@ pub(super) fn truncate(
         drop(files);
         let has_room = Budget::default().has_room_beside(shared.tree.read().memory());
         // The node has dropped its clients only if it has asked for the rebuild.
-        if rebuild && !has_room && !shared.needed.lock().lacks_data() {
+        if rebuild && !has_room {
             make_room(shared);
         }
         let config = shared.tree.read().config().clone();
@@ -181,7 +185,7 @@ pub(super) fn install(
     Ok(())
 }
 
-/// Loads a leader's snapshot into the memory of this server's tree.
+/// Frees this server's tree, and then loads the leader's snapshot.
 fn load(shared: &Shared, file: &SealedSnapshot) -> Result<Tree, RewriteError> {
     make_room(shared);
     let config = shared.tree.read().config().clone();
@@ -191,8 +195,11 @@ fn load(shared: &Shared, file: &SealedSnapshot) -> Result<Tree, RewriteError> {
     }
 }
 
-/// Frees the tree. If no other can be loaded then, the server restarts from its files.
+/// Frees the tree, unless the files lack some of its data. If no other tree takes its place, the server restarts from its files.
 fn make_room(shared: &Shared) {
+    if shared.needed.lock().lacks_data() {
+        return;
+    }
     let tree = shared.tree.withdraw();
     let mib = tree.memory() >> 20;
     info!(
@@ -233,7 +240,7 @@ pub(super) fn read(shared: &Arc<Shared>, link: LinkId, after: Zxid, until: Zxid)
     std::thread::Builder::new()
         .name("read-log".to_owned())
         .spawn(move || {
-            let budget = Budget::default();
+            let budget = Budget::default().beside(shared.tree.glance().memory());
             let limit = match shared.node.may_hold_clients(link) {
                 true => budget.read_back_for_survivor() as u64,
                 false => read_limit(&shared).min(budget.read_back() as u64),

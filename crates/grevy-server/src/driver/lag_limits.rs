@@ -1,0 +1,32 @@
+//! Fits the limits for waiting transactions to the memory that the tree leaves.
+
+use super::Driver;
+use crate::budget::Budget;
+use std::sync::Arc;
+use std::time::Duration;
+
+const INTERVAL: Duration = Duration::from_millis(500);
+
+impl Driver {
+    /// Follows the size of the tree until the server stops.
+    pub(crate) async fn fit_lag_limits(self: Arc<Self>) {
+        let Some(peers) = &self.peers else { return };
+        let mut fitted = Budget::default();
+        loop {
+            if let Some(budget) = self.budget_beside_tree().filter(|it| *it != fitted) {
+                fitted = budget;
+                self.node
+                    .lock()
+                    .limit_lag(budget.lag(), budget.lag_behind_snapshot());
+                peers.links().set_budget(budget);
+            }
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+
+    /// Returns `None` while a long write has the tree, or the next tree is loaded.
+    fn budget_beside_tree(&self) -> Option<Budget> {
+        let tree = self.tree.try_glance()?;
+        (!self.tree.is_withdrawn()).then(|| Budget::default().beside(tree.memory()))
+    }
+}
