@@ -239,7 +239,7 @@ pub async fn save_in_time(shared: &Arc<Shared>, patience: Duration) -> bool {
 }
 
 /// Writes everything that clients were told of, if the files for the next start are missing. Called
-/// after the log's thread has ended. Returns false if that fails.
+/// after the log's thread has ended. Returns false if the write fails. Without a tree in memory, only logs an error.
 pub fn save(shared: &Shared) -> bool {
     find_lost(shared).is_none_or(|lost| write_lost(shared, &lost))
 }

@@ -387,10 +387,11 @@ mod tests {
         let mut queue = small();
         queue.push_snapshot(Zxid(1));
         queue.pop();
-        queue.push(&Packet::UpToDate);
+        // Leaves only the queue's length as a cause.
+        queue.behind_snapshot = None;
         for (added, sent, lags) in [
-            (31, 0, false),
-            (2, 0, true),
+            (32, 0, false),
+            (1, 0, true),
             (0, 30, true),
             (0, 2, false),
             (40, 0, false),

@@ -142,7 +142,7 @@ pub(super) fn install(
     let quiet = shared.stop_snapshot();
     let is_included = aside::is_included(shared, &files.log, &arrived);
     let Arrived { zxid, file, state } = arrived;
-    // No file changes before the snapshot has proved whole.
+    // Loading comes first, so that a damaged snapshot replaces no file.
     let tree = match state {
         State::Loaded(tree) => *tree,
         State::InFile(_) => load(shared, &file)?,
