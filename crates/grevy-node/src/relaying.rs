@@ -255,21 +255,24 @@ impl Node {
 
     /// Live sessions of observers that are late with their reports, which may have heard them. To the
     /// leader this follower is punctual, so it would not wait for them. Each session is returned until
-    /// its timeout after the last report that named it, and so ends after twice that time.
-    pub(crate) fn heard_by_late(&mut self, now: Now) -> Vec<Sign> {
+    /// its timeout after the last report that named it, and so ends after twice that time. `searched`: the time of the last call.
+    pub(crate) fn heard_by_late(&mut self, now: Now, searched: Time) -> Vec<Sign> {
         let held = self.wait_for_lost_learner();
         let Revalidations { homes, reports, .. } = &mut self.revalidations;
         reports.retain(|link, it| self.peer.serves_observer(*link) || now.time - it.at < held);
         let mut all = Vec::new();
         for (link, reported) in reports {
-            if now.time - reported.at <= self.config.tick {
+            let due = reported.at + self.config.tick;
+            if now.time <= due {
                 continue;
             }
+            // A short timeout may run out before the first call that finds the observer late.
+            let judged = if searched <= due { due } else { now.time };
             let observer = self.peer.observer(*link).or(reported.observer);
             let is_there =
                 |session: &SessionId| homes.get(session).is_none_or(|home| *home == observer);
             for (session, (timeout, at)) in &reported.heard {
-                if now.time - *at < millis(*timeout) && is_there(session) {
+                if judged - *at < millis(*timeout) && is_there(session) {
                     all.push(Sign::new(*session, millis(*timeout), now.time));
                 }
             }

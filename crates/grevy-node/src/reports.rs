@@ -101,8 +101,9 @@ impl Node {
         if is_recent && !self.has_newly_late_observer(now) {
             return core::mem::take(&mut self.also_heard);
         }
+        let searched = self.reported;
         let mut heard = self.heard_sessions(now, clients);
-        heard.extend(self.heard_by_late(now));
+        heard.extend(self.heard_by_late(now, searched));
         heard
     }
 

@@ -110,7 +110,7 @@ fn a_session_outlasts_the_time_for_which_an_observer_without_its_master_holds_it
 
 /// Cuts a learner off. One client resumes its session, and that of another must end within `rest` afterwards.
 fn lose_learner(is_observer: bool, rest: Duration) {
-    for offset in (0..500).step_by(10).map(Duration::from_millis) {
+    for offset in (0..500).map(Duration::from_millis) {
         let (mut cluster, [leader, follower, _]) =
             started(|it| it.limits.observer_masters = is_observer);
         let at = if is_observer { OBSERVER } else { follower };
