@@ -2,6 +2,7 @@
 //! can use its two halves.
 
 use crate::records;
+use bytes::BufMut as _;
 use grevy_tls::rustls::{Connection, Error};
 use parking_lot::Mutex;
 use socket2::SockRef;
@@ -197,7 +198,9 @@ impl Reader {
 
     async fn receive(&mut self, into: &mut Vec<u8>) -> io::Result<usize> {
         let Some(tls) = &mut self.tls else {
-            return self.socket.read_buf(into).await;
+            // A buffer that has held a long packet would take thousands of short ones at once.
+            let most = into.len().max(8 * READ);
+            return self.socket.read_buf(&mut into.limit(most)).await;
         };
         let before = into.len();
         while !tls.has_ended && into.len() == before {

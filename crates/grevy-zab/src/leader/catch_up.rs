@@ -59,7 +59,7 @@ impl Leader {
             let entries = entries.unwrap_or_default();
             match end_of(&entries, after).filter(|end| *end >= common.history.base()) {
                 Some(_) if self.spares(common, link, after, &entries) => {}
-                Some(until) => self.begin_slices(common, now, link, entries, until),
+                Some(end) => self.begin_slices(common, now, link, entries, end),
                 None if self.begin_transfer(common, link, Transfer::Snapshot) => {
                     self.order_snapshot(common, link);
                 }
@@ -78,22 +78,22 @@ impl Leader {
         link: LinkId,
         after: Zxid,
     ) {
-        let missed = common.history.between(after, common.history.committed());
-        let entries: Vec<LogEntry> = missed.cloned().collect();
-        let until = entries.last().map_or(after, |entry| entry.zxid);
-        self.begin_slices(common, now, link, entries, until);
+        self.begin_slices(common, now, link, Vec::new(), after);
         self.pin_history(common);
     }
 
-    /// Sends DIFF and the first slice. `entries` end at `until`.
+    /// Sends DIFF and the first slice. `entries` end at `end`, and the history has all later ones.
     fn begin_slices(
         &mut self,
         common: &mut Common,
         now: Time,
         link: LinkId,
-        entries: Vec<LogEntry>,
-        until: Zxid,
+        mut entries: Vec<LogEntry>,
+        end: Zxid,
     ) {
+        let later = common.history.between(end, common.history.committed());
+        entries.extend(later.cloned());
+        let until = entries.last().map_or(end, |entry| entry.zxid);
         common.send(link, Packet::Diff(self.agreed_end(common)));
         if let Some(progress) = self.links.get_mut(&link) {
             progress.stage = Stage::CatchesUp { until };

@@ -1,7 +1,7 @@
 //! One connection of the quorum port: packets both ways, and snapshots between them.
 //!
-//! Threads that hold the node's lock encode packets into the link's output. They also send as much
-//! as the socket takes, and the link's task sends the rest. The task reads incoming packets, and
+//! Threads that hold the node's lock encode packets into the link's output. They also send for one
+//! turn, and the link's task sends the rest. The task reads incoming packets, and
 //! hands them to the node in one batch per read.
 
 use super::queue::{Front, Queue};
@@ -14,7 +14,7 @@ use grevy_proto::Zxid;
 use grevy_proto::quorum::Packet;
 use grevy_storage::Store;
 use grevy_zab::LinkId;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -52,7 +52,7 @@ struct Out {
     is_streaming: bool,
     /// Whether the link ends once the queue is sent.
     is_ending: bool,
-    /// The bytes that were dropped because the queue was too long. The link then ends.
+    /// The bytes that were dropped because the queue was too long, or the connection is closed. The link then ends.
     dropped: Option<usize>,
     /// The last time at which the node was told that the join lags.
     told: Option<Instant>,
@@ -61,6 +61,12 @@ struct Out {
 impl Out {
     fn has_lag_to_tell(&self) -> bool {
         self.queue.join_lags() && self.told.is_none_or(|at| at.elapsed() >= PROGRESS)
+    }
+
+    /// Drops the queue, and all later packets.
+    fn give_up(&mut self) {
+        self.dropped = Some(self.queue.len());
+        std::mem::take(&mut self.queue).discard();
     }
 
     /// Fails if the queue was too long.
@@ -90,6 +96,8 @@ enum Sent {
     All,
     /// The socket takes no more for now.
     Some,
+    /// The socket may take more, but others get their turn first.
+    Turn,
     /// A snapshot comes next, which the caller must send.
     UpTo(Zxid),
 }
@@ -166,7 +174,7 @@ impl Link {
         for packet in packets {
             out.queue.push(packet);
             if out.queue.is_too_long() {
-                out.dropped = Some(std::mem::take(&mut out.queue).len());
+                out.give_up();
                 return self.woken.notify_one();
             }
         }
@@ -203,7 +211,7 @@ impl Link {
         self.ear_changed.notify_one();
     }
 
-    /// Sends as much as the socket takes, from any thread. The task sends the rest.
+    /// Sends as much as the socket takes in one turn, from any thread. The task sends the rest.
     pub fn send_now(&self) {
         let mut out = self.out.lock();
         if out.is_streaming {
@@ -216,7 +224,8 @@ impl Link {
     }
 
     fn send(&self, out: &mut Out) -> io::Result<Sent> {
-        loop {
+        let mut left = out.queue.begin_turn();
+        while left > 0 {
             let bytes = match out.queue.front() {
                 None => {
                     return match self.socket.try_flush() {
@@ -228,13 +237,17 @@ impl Link {
                 Some(Front::Snapshot(zxid)) => return Ok(Sent::UpTo(zxid)),
                 Some(Front::Bytes(bytes)) => bytes,
             };
-            match self.socket.try_write(bytes) {
+            match self.socket.try_write(&bytes[..bytes.len().min(left)]) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(n) => out.queue.advance(n),
+                Ok(n) => {
+                    out.queue.advance(n);
+                    left -= n;
+                }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(Sent::Some),
                 Err(error) => return Err(error),
             }
         }
+        Ok(Sent::Turn)
     }
 
     /// Sends the output that other threads have left, until the connection breaks.
@@ -265,7 +278,10 @@ impl Link {
                 out.queue.pop();
                 out.is_streaming = true;
             }
-            (sent, out.is_ending)
+            let is_ending = out.is_ending;
+            // A thread that waits here may hold the node, and must not wait for another turn.
+            MutexGuard::unlock_fair(out);
+            (sent, is_ending)
         };
         match sent {
             Sent::All if is_ending => {
@@ -277,7 +293,8 @@ impl Link {
                 self.tell_of_lag(events);
                 self.woken.notified().await;
             }
-            Sent::Some => {
+            Sent::Some | Sent::Turn => {
+                tokio::task::yield_now().await;
                 self.socket.writable().await?;
                 // A learner is silent until UPTODATE has arrived behind a long queue. Only a reader empties a full socket.
                 if !self.dialled {
@@ -287,7 +304,10 @@ impl Link {
             }
             Sent::UpTo(zxid) => {
                 self.send_snapshot(store, zxid, max_item, events).await?;
-                self.out.lock().is_streaming = false;
+                let mut out = self.out.lock();
+                out.is_streaming = false;
+                // Everything behind the snapshot would count as new in the next turn.
+                out.queue.begin_turn();
             }
         }
         Ok(())
@@ -364,6 +384,7 @@ impl Link {
     /// Closes the connection, even if other threads still hold the link.
     pub(super) fn close(&self) {
         self.socket.close();
+        self.out.lock().give_up();
     }
 
     /// Waits until the time limit of a closed link is over.

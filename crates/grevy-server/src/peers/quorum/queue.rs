@@ -44,6 +44,8 @@ pub(super) struct Queue {
     len: usize,
     /// The part of these that other queues may share.
     shared: usize,
+    /// Bytes that were added since the last turn of sending began.
+    new: usize,
     open: Open,
     /// Whether a snapshot or missed transactions have raised the limit.
     is_catching_up: bool,
@@ -190,6 +192,7 @@ impl Queue {
             self.largest = self.largest.max(len);
         }
         self.len += len;
+        self.new += len;
         self.join_lags |= self.is_catching_up && self.len > self.budget.lag() / 2;
         self.recount();
     }
@@ -238,6 +241,16 @@ impl Queue {
         self.behind_snapshot = Some(0);
     }
 
+    /// Returns how many bytes to send at most, while the node may wait to add a packet. A long queue gives as many as
+    /// are new, and one piece more. The queue then shrinks under any load, and no write pays for the backlog.
+    pub fn begin_turn(&mut self) -> usize {
+        let new = std::mem::take(&mut self.new);
+        match self.len.saturating_sub(new) < LONG {
+            true => usize::MAX,
+            false => new + PIECE,
+        }
+    }
+
     /// Returns the next thing to send.
     pub fn front(&mut self) -> Option<Front<'_>> {
         let first = self.pieces.front_mut()?;
@@ -269,6 +282,16 @@ impl Queue {
         if self.is_catching_up && !self.is_in_diff && self.len <= self.budget.lag() / 2 {
             let is_snapshot = |piece: &Piece| matches!(piece, Piece::Snapshot(_));
             self.is_catching_up = self.pieces.iter().any(is_snapshot);
+        }
+    }
+
+    /// Frees the queue, a long one in a thread of its own. That takes about 0.5 ms for each MiB.
+    pub fn discard(self) {
+        if self.len >= LONG {
+            let pieces = self.pieces;
+            let thread = std::thread::Builder::new().name("free-queue".to_owned());
+            // If the system refuses the thread, the pieces are freed here.
+            let _ = thread.spawn(move || drop(pieces));
         }
     }
 

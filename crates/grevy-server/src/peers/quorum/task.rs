@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tracing::{info, warn};
 
-/// Most bytes that one read takes.
+/// Least room for one read, in bytes.
 const READ: usize = 64 << 10;
 /// Most bytes of room that the buffer keeps after a long packet, such as a restore.
 const KEPT: usize = 8 << 20;
@@ -86,12 +86,15 @@ impl Task {
 
     async fn receive(&mut self, reader: &mut Reader) -> io::Error {
         let mut incomplete_since = None;
+        let mut worked = Duration::ZERO;
         loop {
             let (before, began) = (self.received.len(), Instant::now());
             if let Err(error) = self.handle(reader).await {
                 return error;
             }
-            if began.elapsed() >= TURN {
+            worked += began.elapsed();
+            if worked >= TURN {
+                worked = Duration::ZERO;
                 tokio::task::yield_now().await;
             }
             let is_incomplete = before > 0 && self.received.len() == before;

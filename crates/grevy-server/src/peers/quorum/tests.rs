@@ -533,3 +533,54 @@ async fn missing_snapshot_ends_the_link() {
     stream.ends().await;
     assert_eq!(subject.heard().await, Event::Lost(link.id()));
 }
+
+#[tokio::test]
+async fn a_new_packet_takes_only_a_little_of_a_long_queue_along() {
+    let mut subject = Subject::new();
+    let (stream, link) = subject.learner().await;
+    let mut stream = stream.stream.into_std().unwrap();
+    link.push_all(&vec![proposal(1, 1_000_000); 100]);
+    link.send_now();
+    let mut turns = Vec::new();
+    for _ in 0..20 {
+        let _ = io::copy(&mut stream, &mut io::sink());
+        tokio::task::yield_now().await;
+        link.push(&proposal(2, 50_000));
+        let before = link.queued();
+        link.send_now();
+        turns.push(before - link.queued());
+    }
+    let longest = turns.iter().max().unwrap();
+    assert!((1..200_000).contains(longest), "{turns:?}");
+}
+
+#[tokio::test]
+async fn a_lost_link_leaves_no_queue_for_its_last_holder_to_free() {
+    let mut subject = Subject::new();
+    let (stream, link) = subject.learner().await;
+    link.push_all(&vec![proposal(1, 1_000_000); 20]);
+    drop(stream);
+    assert_eq!(subject.heard().await, Event::Lost(link.id()));
+    link.push(&Packet::Sync);
+    assert_eq!(link.queued(), 0);
+}
+
+#[tokio::test]
+async fn batches_stay_short_after_a_long_packet() {
+    const COUNT: usize = 30_000;
+    let mut subject = Subject::new();
+    let (mut stream, _link) = subject.leader().await;
+    for _ in 0..8 {
+        stream.send(&[proposal(1, 1_000_000)]).await;
+        subject.heard().await;
+    }
+    stream.send(&vec![proposal(2, 100); COUNT]).await;
+    let mut count = 0;
+    while count < COUNT {
+        let Event::Packets(_, _, packets) = subject.heard().await else {
+            panic!("the link has ended");
+        };
+        assert!(packets.len() < 2500, "{}", packets.len());
+        count += packets.len();
+    }
+}

@@ -66,12 +66,20 @@ fn counted_from_2(zxids: &[Zxid], last: Zxid) -> bool {
 }
 
 #[test]
-fn commits_while_the_log_is_read_make_no_snapshot_necessary() {
+fn commits_while_the_log_is_read_need_no_snapshot_and_no_longer_slice() {
     let (mut peer, entries) = behind_by(150);
     commit(&mut peer, 300);
     peer.log_read(Time(0), LEARNER, Some(entries));
-    let (zxids, is_done) = sent(&mut peer);
-    assert!(is_done && counted_from_2(&zxids, peer.last()));
+    let slices = [1, 2, 3].map(|number| {
+        let slice = sent(&mut peer);
+        peer.handle_timeout(Time(0) + PAUSE * number);
+        slice
+    });
+    let shapes = slices
+        .each_ref()
+        .map(|(zxids, is_done)| (zxids.len(), *is_done));
+    assert_eq!(shapes, [(200, false), (200, false), (49, true)]);
+    assert!(counted_from_2(&slices.map(|it| it.0).concat(), peer.last()));
 }
 
 #[test]
