@@ -2,6 +2,7 @@
 
 import contextlib
 import functools
+import shutil
 import socket
 
 import pytest
@@ -139,9 +140,12 @@ def test_an_observer_whose_disk_hangs_leaves_before_its_memory_is_full(new_ensem
 
 @pytest.mark.alone
 @pytest.mark.timeout(300)
-def test_a_voter_behind_a_slower_link_joins_beside_a_bulk_writer(new_ensemble, network):
+@pytest.mark.parametrize("disk", ["kept", "emptied"])
+def test_a_voter_behind_a_slower_link_joins_beside_a_bulk_writer(new_ensemble, network, disk):
     ensemble = small_ensemble(functools.partial(new_ensemble, network=network))
     ensemble.kill(1)
+    if disk == "emptied":
+        shutil.rmtree(ensemble[1].data / "version-2")
     with connected(ensemble.port(2)) as wire:
         for number in range(60):
             wire.ok(Op.CREATE, records.create(f"/{number}", VALUE))

@@ -20,7 +20,7 @@ use core::time::Duration;
 use grevy_proto::quorum::Packet;
 use grevy_proto::txn::TxnHeader;
 use grevy_proto::{ServerId, SessionId, Zxid};
-use grevy_zab::{LinkId, Part};
+use grevy_zab::{LinkId, Part, who_heals};
 
 /// A follower lags if it has not applied committed transactions of this [cost](effort::cost): 8 MiB of data, or
 /// 16,000 short writes.
@@ -68,8 +68,8 @@ pub(crate) struct Pace {
     /// The last report of each follower of this leader: its last applied transaction, and the time of arrival.
     reports: BTreeMap<LinkId, (Zxid, Time)>,
     java: BTreeMap<LinkId, JavaProgress>,
-    /// The last time at which each joining learner with a long queue made progress.
-    joining: BTreeMap<LinkId, Time>,
+    /// The last time at which each joining server with a long queue made progress. A server that lacks data needs two links.
+    joining: BTreeMap<ServerId, Time>,
     /// The next beat, while this server slows down.
     beat: Option<Time>,
     /// The end of slowing down, unless the leader asks again.
@@ -182,11 +182,6 @@ impl Pace {
         told.is_some_and(|it| it.lags && now - it.at <= PATIENCE)
     }
 
-    /// Whether the learner at this link works off the long queue of its join, and still lacks much behind `synced`.
-    fn waits_for_joining(&self, link: LinkId, synced: Zxid) -> bool {
-        self.joining.contains_key(&link) && self.cost_behind(synced) >= WINDOW
-    }
-
     /// The cost of the recent transactions behind `applied`.
     fn cost_behind(&self, applied: Zxid) -> u64 {
         self.first_behind(applied)
@@ -236,7 +231,11 @@ impl Node {
 
     /// Reports that the learner at this link takes its history, while so much waits behind that the join may fail.
     pub fn join_lags(&mut self, now: Now, link: LinkId) {
-        self.pace.joining.insert(link, now.time);
+        let mut learners = self.peer.learner_reports().into_iter();
+        if let Some(number) = learners.find(|it| it.link == link).and_then(|it| it.server) {
+            let server = who_heals(number).unwrap_or(number);
+            self.pace.joining.insert(server, now.time);
+        }
     }
 
     /// Whether busy writers should get little done for the moment, so that a follower catches up. Meanwhile,
@@ -285,7 +284,9 @@ impl Node {
 
     /// Slows this leader and its Grevy learners down if a follower lags.
     fn wait_for_followers(&mut self, now: Now) {
-        let Some(follower) = self.lagging(now.time) else {
+        self.pace.forget_old(now.time);
+        let joining = self.joining_voter();
+        let Some(follower) = joining.or_else(|| self.lagging(now.time)) else {
             return;
         };
         self.pace.slow_down(now.time);
@@ -296,9 +297,16 @@ impl Node {
         self.pace.spent += BEAT;
         if self.pace.spent >= self.pace.told + NOTICED {
             self.pace.told += REMINDER;
+            let (cause, advice) = match joining {
+                Some(_) => ("is joining", "that ends when it has caught up"),
+                None => (
+                    "lags behind the quorum",
+                    "if that goes on, check its disk, processors and network",
+                ),
+            };
             self.note(format!(
-                "server {} lags behind the quorum, so clients with many or large writes are slowed down \
-                 (for {} s so far); if that goes on, check its disk, processors and network",
+                "server {} {cause}, so clients with many or large writes are slowed down \
+                 (for {} s so far); {advice}",
                 follower.0,
                 self.pace.spent.as_secs()
             ));
@@ -306,9 +314,19 @@ impl Node {
         self.follow_up(now);
     }
 
+    /// Returns a voter that works off the long queue of its join, and still lacks much.
+    fn joining_voter(&self) -> Option<ServerId> {
+        let lacks_much = |server| {
+            let acked = self.peer.acked().find(|(other, _)| *other == server);
+            let synced = acked.map_or(Zxid::ZERO, |(_, zxid)| zxid);
+            self.pace.cost_behind(synced) >= WINDOW
+        };
+        let mut joining = self.pace.joining.keys().copied();
+        joining.find(|it| self.peer.leads() && self.peer.members().is_voter(*it) && lacks_much(*it))
+    }
+
     /// Returns a voter that lags and is waited for.
-    fn lagging(&mut self, now: Time) -> Option<ServerId> {
-        self.pace.forget_old(now);
+    fn lagging(&self, now: Time) -> Option<ServerId> {
         let (pace, me) = (&self.pace, self.config.server_id);
         let most_lag = self.peer.most_lag();
         let is_own_disk = |(server, synced)| server == me && pace.is_critical(synced, most_lag);
@@ -322,7 +340,6 @@ impl Node {
         let lagging = learners.find(|it| {
             pace.waits_for(now, it.link, it.acked)
                 || pace.waits_for_java(now, it.link)
-                || pace.waits_for_joining(it.link, it.acked)
                 || !it.observer && pace.is_critical(it.acked, most_lag)
         });
         lagging?.server

@@ -6,6 +6,7 @@ use crate::turns::{OBSERVER, crowd, open, started};
 use grevy_node::ClientId;
 use grevy_proto::request::SetData;
 use grevy_proto::{Encode as _, OpCode, Zxid};
+use grevy_zab::who_heals;
 use std::time::Duration;
 
 /// Returns the record of a setData with a megabyte.
@@ -241,4 +242,38 @@ fn writers_wait_for_a_join_that_lags_as_long_as_it_makes_progress() {
         assert_eq!(busy.slowed_after(3900), 2);
     }
     assert_eq!(busy.slowed_after(200), 0);
+}
+
+#[test]
+fn writers_wait_for_an_emptied_voter_also_between_its_two_links() {
+    let mut busy = Busy::new(|_| {});
+    let (leader, emptied) = (busy.leader, busy.follower);
+    busy.cluster.kill(emptied);
+    busy.cluster.wipe(emptied);
+    busy.cluster.start(emptied);
+    let healing_link = |cluster: &Cluster| {
+        let mut learners = cluster.node(leader).peer().learner_reports().into_iter();
+        Some(
+            learners
+                .find(|it| it.server.and_then(who_heals).is_some())?
+                .link,
+        )
+    };
+    let has_come = |cluster: &Cluster| healing_link(cluster).is_some();
+    busy.cluster.run_until(
+        "the emptied voter's link",
+        Duration::from_secs(30),
+        has_come,
+    );
+    let link = healing_link(&busy.cluster).unwrap();
+    busy.cluster.behind.insert(emptied);
+    busy.cluster
+        .call(leader, |node, now, _, _| node.join_lags(now, link));
+    busy.write(10);
+    assert!(busy.cluster.slows_writers(leader));
+    busy.cluster.kill(emptied);
+    assert_eq!(busy.slowed_after(3900), 3);
+    assert_eq!(busy.slowed_after(200), 0);
+    let notes = busy.cluster.notes();
+    assert!(notes.iter().any(|it| it.contains("is joining, so clients")));
 }
