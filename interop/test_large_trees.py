@@ -10,6 +10,7 @@ import pytest
 
 from harness import fourletter, records
 from harness.commands import run_grevy
+from harness.disks import Shim
 from harness.ports import free_port
 from harness.waiting import wait_until
 from harness.wire import Op
@@ -26,10 +27,10 @@ TREE = COUNT * len(VALUE)
 FREED = "freeing the tree"
 
 
-def ensemble_of(new_ensemble, granted, third="grevy", network=None, compression=""):
+def ensemble_of(new_ensemble, granted, third="grevy", network=None, compression="", init_limit=240):
     """Returns servers that send snapshots instead of their logs. Servers 1 and 2 are `granted` so much memory."""
     properties = {"zookeeper.snapshotSizeFactor": "-1", "zookeeper.snapshot.compression.method": compression}
-    config = {"initLimit": "240", "syncLimit": "240", "maxSessionTimeout": "100000"}
+    config = {"initLimit": str(init_limit), "syncLimit": "240", "maxSessionTimeout": "100000"}
     ensemble = new_ensemble("grevy", "grevy", third, config=config, properties=properties, network=network)
     for sid in (1, 2):
         ensemble[sid].environment = {"GREVY_MEMORY": granted}
@@ -136,6 +137,48 @@ def test_a_snapshot_that_cannot_be_loaded_leaves_the_files_as_they_were(new_ense
     shutil.move(moved, snapshot)
     ensemble.start(1).await_same()
     assert ensemble.log_says(1, f"recovered {COUNT // 10 + 5} znodes")
+
+
+@pytest.fixture
+def slow_disk(tmp_path):
+    return Shim(tmp_path / "shim")
+
+
+@pytest.fixture
+def loading(new_ensemble, slow_disk):
+    """Returns servers of which the first has begun a load that takes longer than `initLimit`."""
+    ensemble = least_that_is_large(new_ensemble, init_limit=10)
+    ensemble.stop(1)
+    write_more_than_the_leader_remembers(ensemble)
+    ensemble[1].environment |= slow_disk.environment
+    slow_disk.delay_reads(800)
+    ensemble.spawn(1)
+    ensemble.await_log(1, FREED)
+    return ensemble
+
+
+def test_a_leader_waits_for_a_load_that_advances(loading):
+    loading.await_serving(1, seconds=60)
+    assert loading.log_says(1, "s without a leader: it takes over")
+    assert not loading.log_says(3, "nothing was heard for")
+
+
+def test_a_leader_does_not_wait_for_a_load_that_hangs(loading, slow_disk):
+    slow_disk.delay_reads(200_000)
+    loading.await_log(3, "nothing was heard for")
+    loading.await_log(1, "it takes over a leader's history")
+    loading.kill(1)
+
+
+def test_a_server_that_stops_during_a_load_keeps_its_files_and_joins_later(loading, slow_disk):
+    with connected(loading[3].port) as wire:
+        wire.ok(Op.CREATE, records.create("/behind-the-snapshot"))
+    loading[1].process.terminate()
+    assert loading[1].process.wait(60) == 0
+    assert loading.log_says(1, "gave up loading the leader's snapshot")
+    slow_disk.heal()
+    loading.start(1).await_same()
+    assert loading.tree_differences() == []
 
 
 def test_a_download_fails_if_the_tree_is_replaced_meanwhile(new_ensemble, network):

@@ -1,6 +1,7 @@
 /*
  * Makes syncs slow or makes them fail. Use it with LD_PRELOAD, and put the path of a control file in DISK_SHIM.
  * "delay MS" in that file delays each sync, "fail" makes it return EIO. An empty or missing file changes nothing.
+ * "reads MS" delays each long read, and drops synced files from the page cache, where reads would pass this library.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -12,26 +13,40 @@
 #include <time.h>
 #include <unistd.h>
 
-static int sync_file(const char *name, int fd) {
+enum { ORDER = 64, LONG_READ = 128 << 10 };
+
+static void read_order(char order[ORDER]) {
     const char *path = getenv("DISK_SHIM");
-    char order[64] = "";
     int control = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
     if (control >= 0) {
-        ssize_t length = read(control, order, sizeof order - 1);
+        ssize_t length = read(control, order, ORDER - 1);
         order[length > 0 ? length : 0] = 0;
         close(control);
     }
+}
+
+static void delay_if(const char *order, const char *pattern) {
     long milliseconds;
-    if (sscanf(order, "delay %ld", &milliseconds) == 1) {
+    if (sscanf(order, pattern, &milliseconds) == 1) {
         struct timespec pause = {milliseconds / 1000, milliseconds % 1000 * 1000000};
         nanosleep(&pause, NULL);
     }
+}
+
+static int sync_file(const char *name, int fd) {
+    char order[ORDER] = "";
+    read_order(order);
+    delay_if(order, "delay %ld");
     if (strncmp(order, "fail", 4) == 0) {
         errno = EIO;
         return -1;
     }
     int (*real)(int) = (int (*)(int))dlsym(RTLD_NEXT, name);
-    return real(fd);
+    int result = real(fd);
+    if (strncmp(order, "reads", 5) == 0) {
+        posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+    }
+    return result;
 }
 
 int fsync(int fd) {
@@ -40,4 +55,14 @@ int fsync(int fd) {
 
 int fdatasync(int fd) {
     return sync_file("fdatasync", fd);
+}
+
+ssize_t pread64(int fd, void *buffer, size_t length, off64_t offset) {
+    if (length >= LONG_READ) {
+        char order[ORDER] = "";
+        read_order(order);
+        delay_if(order, "reads %ld");
+    }
+    __typeof__(pread64) *real = dlsym(RTLD_NEXT, "pread64");
+    return real(fd, buffer, length, offset);
 }

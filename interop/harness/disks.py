@@ -99,6 +99,10 @@ class Shim:
         """Makes every sync take this much longer."""
         self._order(f"delay {milliseconds}")
 
+    def delay_reads(self, milliseconds: int) -> None:
+        """Makes every long read take this much longer, in files that are synced from now on."""
+        self._order(f"reads {milliseconds}")
+
     def fail(self):
         """Makes every sync fail with EIO."""
         self._order("fail")

@@ -1,11 +1,20 @@
 //! The node's part in the limits on a server's memory.
 
 use crate::node::Node;
+use grevy_zab::Surplus;
 
 impl Node {
     /// Limits the transactions that wait for a server or a disk; see [`Peer::limit_lag`](crate::Peer::limit_lag).
     pub fn limit_lag(&mut self, bytes: usize, behind_files: usize) {
         self.peer.limit_lag(bytes, behind_files);
+    }
+
+    /// Returns the memory that queues have needed for a backlog. Call this every second or so.
+    pub fn take_surplus(&mut self) -> Surplus {
+        let mut surplus = self.peer.take_surplus();
+        surplus.take_from(&mut self.queue);
+        surplus.take_from(&mut self.outputs);
+        surplus
     }
 
     /// Limits the bytes of [past access control lists](grevy_tree::hindsight) in every tree that this node changes.

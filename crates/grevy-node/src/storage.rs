@@ -25,6 +25,15 @@ impl Node {
         }
     }
 
+    /// Reports that loading the state makes progress, for a truncation or from the leader's snapshot.
+    /// Without such calls, the leader keeps the connection for `initLimit` only.
+    pub fn load_advanced(&mut self, now: Now) {
+        if self.failure.is_none() {
+            self.peer.load_advanced();
+            self.follow_up(now);
+        }
+    }
+
     /// Reports that [`Truncate`](crate::Output::Truncate) is done, and that the tree is at `zxid` at most.
     pub fn truncated(&mut self, now: Now, zxid: Zxid) {
         if self.failure.is_none() {

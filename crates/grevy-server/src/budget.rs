@@ -122,6 +122,12 @@ impl Budget {
         (self.lag_behind_snapshot() / 8 * 3).min(64 * MIB)
     }
 
+    /// Transactions that share a sync. The log copies them, and would need as much again for a whole backlog.
+    /// The writes [under way](Budget::under_way) at three servers fit.
+    pub(crate) fn sync(self) -> usize {
+        3 * self.under_way()
+    }
+
     /// Data of the writes under way from this server's clients, on the slowest disk. Each server holds those of all others, too.
     pub(crate) fn under_way(self) -> usize {
         self.lag() / 8

@@ -318,6 +318,13 @@ impl Server {
                 let durable = self.log_thread.join().unwrap_or(false);
                 deleted::save_in_time(storage, patience).await && durable
             }
+            Err(_) if driver.look_at_node(|node| node.peer().is_rewriting()) => {
+                error!(
+                    "stopping before the leader's history is taken over; acknowledged writes are safe. \
+                     If that took much longer than a start, check the disks of dataDir and dataLogDir"
+                );
+                false
+            }
             Err(_) => {
                 error!(
                     "stopping although the disk at {} does not respond; acknowledged writes are \

@@ -4,6 +4,7 @@
 //!
 //! Everything here has been handed to the log, in this order and without a hole.
 
+use crate::surplus::Surplus;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use core::fmt;
@@ -134,6 +135,11 @@ impl History {
     /// Whether a pin keeps more than so many bytes of committed entries.
     pub(crate) fn is_pinned_beyond(&self, bytes: usize) -> bool {
         self.pin.is_some() && self.committed_bytes > bytes
+    }
+
+    /// Gives up the memory that a backlog has needed.
+    pub(crate) fn shrink(&mut self, surplus: &mut Surplus) {
+        surplus.take_from(&mut self.entries);
     }
 
     fn trim(&mut self) {

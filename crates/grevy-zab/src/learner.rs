@@ -15,6 +15,7 @@ use crate::membership::EnsembleMembers;
 use crate::output::{LinkId, Output, Part};
 use crate::past::{Holds, Lost, Past, Voters, Written, differ, lost_in};
 use crate::peer::report::Phase as Reported;
+use crate::surplus::Surplus;
 use crate::time::Time;
 use crate::unwritten::Unwritten;
 use alloc::collections::VecDeque;
@@ -774,19 +775,26 @@ impl Learner {
         self.acknowledge(common);
     }
 
-    /// Acknowledges each durable transaction, because a leader may wait for each. Until UPTODATE no
-    /// leader waits for any.
+    /// Acknowledges the durable transactions. A Java leader waits for each, and a Grevy leader needs only the
+    /// newest. Until UPTODATE no leader waits for any.
     fn acknowledge(&mut self, common: &mut Common) {
-        if self.phase < Phase::Serving {
+        let Some(link) = self.link.filter(|_| self.serves()) else {
             return;
+        };
+        let waiting = &mut self.unacknowledged;
+        let durable = waiting.partition_point(|it| *it <= common.durable);
+        let implied = match common.leader_confirms {
+            true => durable.saturating_sub(1),
+            false => 0,
+        };
+        for zxid in waiting.drain(..durable).skip(implied) {
+            common.send(link, Packet::Ack(zxid));
         }
-        while let Some(zxid) = self.unacknowledged.front()
-            && *zxid <= common.durable
-        {
-            let zxid = *zxid;
-            self.unacknowledged.pop_front();
-            self.send(common, Packet::Ack(zxid));
-        }
+    }
+
+    /// Gives up the memory that a backlog has needed.
+    pub fn shrink(&mut self, surplus: &mut Surplus) {
+        surplus.take_from(&mut self.unacknowledged);
     }
 
     /// Answers a ping. While it synchronises, a learner is silent.

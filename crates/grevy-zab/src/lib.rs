@@ -16,6 +16,7 @@ mod limits;
 mod output;
 mod past;
 mod stall;
+mod surplus;
 #[cfg(test)]
 mod testing;
 mod unwritten;
@@ -33,4 +34,5 @@ pub use peer::past::{HistoryReport, Known, StillNeeded};
 pub use peer::report::{LearnerReport, Phase, Traffic, VoterReport};
 pub use peer::{Peer, PeerConfig, Recovered};
 pub use stall::Stall;
+pub use surplus::Surplus;
 pub use time::Time;

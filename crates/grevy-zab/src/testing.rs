@@ -136,6 +136,16 @@ pub(crate) fn follower(base: Zxid, last: Zxid, leader: i64, link: LinkId) -> Pee
 
 /// Has server 1 find the leader and promise epoch 2 to it over `link`. Returns the outputs.
 pub(crate) fn promise(peer: &mut Peer, leader: i64, link: LinkId) -> Vec<Output> {
+    promise_to(peer, leader, link, false)
+}
+
+/// Like [`promise`], to a leader that may show itself as a Grevy server.
+pub(crate) fn promise_to(
+    peer: &mut Peer,
+    leader: i64,
+    link: LinkId,
+    is_grevy: bool,
+) -> Vec<Output> {
     let mut now = Time(0);
     if let Some(next) = peer.next_timeout() {
         now = next;
@@ -157,7 +167,7 @@ pub(crate) fn promise(peer: &mut Peer, leader: i64, link: LinkId) -> Vec<Output>
             epoch: Epoch(2),
             history: 0,
             dialect: false,
-            confirms: false,
+            confirms: is_grevy,
         },
     );
     save(peer)

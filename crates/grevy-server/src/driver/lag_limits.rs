@@ -1,4 +1,4 @@
-//! Fits the limits for waiting transactions to the memory that the tree leaves.
+//! Fits the limits for waiting transactions to the memory that the tree leaves, and frees the room that they have needed.
 
 use super::Driver;
 use crate::budget::Budget;
@@ -20,7 +20,16 @@ impl Driver {
                     .limit_lag(budget.lag(), budget.lag_behind_snapshot());
                 peers.links().set_budget(budget);
             }
+            self.free_surplus();
             tokio::time::sleep(INTERVAL).await;
+        }
+    }
+
+    /// Does nothing while the node is busy.
+    fn free_surplus(&self) {
+        let surplus = self.node.try_lock().map(|mut node| node.take_surplus());
+        if let Some(surplus) = surplus.filter(|it| !it.is_empty()) {
+            tokio::task::spawn_blocking(move || drop(surplus));
         }
     }
 

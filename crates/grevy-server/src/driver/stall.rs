@@ -32,6 +32,11 @@ impl Driver {
         let (mut stall, mut next_warning) = (Stall::default(), NOTICED);
         loop {
             tokio::time::sleep(INTERVAL).await;
+            // A node that waits for its disk has no timer, which would bring the reminders that it has no leader.
+            self.look_at_node(|node| {
+                self.ensemble
+                    .settled(node, self.clock.time(), &self.metrics)
+            });
             let lasted = self.look_at_node(|node| match node.status() {
                 // A failure has a line and a metric of its own.
                 Status::StorageFailed(_) => Duration::ZERO,

@@ -29,6 +29,11 @@ impl Reports for Driver {
         self.with_node(|node, _| node.epochs_saved(now, accepted, current));
     }
 
+    fn load_advanced(&self) {
+        let now = self.clock.now();
+        self.with_node(|node, _| node.load_advanced(now));
+    }
+
     fn truncated(&self, to: Zxid) {
         let now = self.clock.now();
         self.with_node(|node, _| node.truncated(now, to));

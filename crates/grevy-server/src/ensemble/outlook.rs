@@ -39,7 +39,8 @@ pub fn without_leader(peer: &Peer) -> String {
 
 /// Advice for a server that fails to find a leader.
 fn step(peer: &Peer) -> &'static str {
-    if peer.phase() != Phase::Election || !peer.members().is_quorum(|_| true) {
+    if peer.is_rewriting() || peer.phase() != Phase::Election || !peer.members().is_quorum(|_| true)
+    {
         return "";
     }
     let reports = peer.voter_reports();
@@ -71,6 +72,10 @@ fn state_and_why(peer: &Peer) -> (&'static str, String) {
         let why = "its data is from another ensemble, so it takes no part in this one; stop it, \
                    and give it the right data directory, or move version-2 out of this one; if it is the \
                    newest of several restored copies, its log says how to go on with it";
+        return ("", why.to_owned());
+    }
+    if peer.is_rewriting() {
+        let why = "it takes over a leader's history, and reads and writes its own files for that";
         return ("", why.to_owned());
     }
     let voters = peer.voter_reports();

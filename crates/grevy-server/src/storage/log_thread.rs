@@ -4,6 +4,7 @@
 mod aside;
 mod rewrite;
 
+use crate::budget::Budget;
 use crate::config::Config;
 use crate::storage::config_files::ConfigFiles;
 use crate::storage::copies;
@@ -31,6 +32,8 @@ const IDLE: Duration = Duration::from_millis(20);
 const MARK_INTERVAL: Duration = Duration::from_secs(1);
 /// Size of a batch that suggests that more items are coming.
 const MANY: usize = 8;
+/// Most items for which a batch keeps its memory.
+const KEPT_ITEMS: usize = 1 << 14;
 /// Interval between attempts to write to a full disk, before the server gives up.
 const ROOM_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -135,6 +138,7 @@ pub fn run(shared: &Arc<Shared>, mut files: Files, helpers: &mut Helpers) -> boo
     let mut began = Instant::now();
     loop {
         batch.clear();
+        batch.shrink_to(KEPT_ITEMS);
         if was_one {
             // In an ensemble, the next write comes only after other servers have synced the last one.
             let others = match shared.is_alone() {
@@ -194,9 +198,11 @@ fn give_up(shared: &Shared, failure: &Failure) {
         true => copies::advice(shared.store.dirs()),
         false => String::new(),
     };
-    let why = format!(
-        "{failure}; free space or repair the disk, and the server restarts by itself{copies}"
-    );
+    let repair = match failure {
+        Failure::Rewrite(error) if !error.concerns_disk() => "",
+        _ => "free space or repair the disk, and ",
+    };
+    let why = format!("{failure}; {repair}the server restarts by itself{copies}");
     match failure.is_full() {
         true => shared.filled(why),
         false => shared.failed(why),
@@ -267,10 +273,10 @@ fn write(
                 };
             }
             LogItem::Install(received, kept) => {
-                rewrite::install(shared, &mut files, (*received).into(), &kept)?;
+                next = rewrite::install(shared, &mut files, (*received).into(), &kept)?;
             }
             LogItem::TakeOver(arrived, kept) => {
-                rewrite::install(shared, &mut files, *arrived, &kept)?;
+                next = rewrite::install(shared, &mut files, *arrived, &kept)?;
             }
             LogItem::Read { link, after, until } => {
                 if let Err(error) = rewrite::read(shared, link, after, until) {
@@ -291,13 +297,16 @@ fn write(
             }
             LogItem::Stop => next = Next::Stop,
         }
+        if let Next::Stop = next {
+            break;
+        }
     }
     commit(shared, &mut files.log, unsynced)?;
     looking_back::answer(shared, asks);
     Ok((files, next))
 }
 
-/// Appends an entry to the log, and notes it in `unsynced`. Commits the log if the entry ends its file.
+/// Appends an entry to the log, and notes it in `unsynced`. Commits the log if the entry ends its file, or fills the buffer.
 fn append(
     shared: &Arc<Shared>,
     files: &mut Files,
@@ -322,7 +331,7 @@ fn append(
         entries: unsynced.map_or(0, |unsynced| unsynced.entries) + 1,
         bytes: unsynced.map_or(0, |unsynced| unsynced.bytes) + entry.len(),
     });
-    if is_restore(entry) {
+    if is_restore(entry) || unsynced.is_some_and(|it| it.bytes >= Budget::default().sync()) {
         commit(shared, &mut files.log, unsynced.take())?;
     }
     Ok(())

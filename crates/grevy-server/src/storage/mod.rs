@@ -32,6 +32,8 @@ pub trait Reports: Send + Sync {
     fn sync_took(&self, _time: Duration) {}
     /// The epochs are durable.
     fn epochs_saved(&self, accepted: Epoch, current: Epoch);
+    /// Loading the state makes progress, for a truncation or from the leader's snapshot.
+    fn load_advanced(&self) {}
     /// All transactions above `to` are gone from the log.
     fn truncated(&self, to: Zxid);
     /// They could not be removed; the log still ends at `last`. Entries that wait for the log

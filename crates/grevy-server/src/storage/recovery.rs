@@ -2,6 +2,7 @@
 
 mod build;
 mod look;
+mod watched;
 
 pub use look::look;
 
@@ -26,6 +27,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tracing::{info, warn};
+use watched::{Advanced, Watched};
 
 /// The warning if a member comes up without data.
 const MISSING: &str = "the data of this server is missing. It has served before, or db.autocreate is false, \
@@ -308,25 +310,42 @@ pub fn rebuild(
     store: &Store,
     tree: TreeConfig,
 ) -> Result<(Tree, Files), RecoverError> {
+    reload(config, store, tree, || {}).map(|(tree, files, _)| (tree, files))
+}
+
+/// Like [`rebuild`], with reports of progress. Also returns the snapshot that the next start will need.
+pub(super) fn reload(
+    config: &Config,
+    store: &Store,
+    tree: TreeConfig,
+    advanced: impl Fn() + Sync,
+) -> Result<(Tree, Files, Option<Written>), RecoverError> {
+    // Recovery must not be ended early: it would take good files for damaged ones.
+    let advanced = || {
+        advanced();
+        Ok(())
+    };
     // The node still has its recent transactions.
     let plan = Plan {
         keep: 0,
         ..plan(config, tree.clone())
     };
-    let read = |visitor: &mut dyn Recover| store.recover(visitor);
+    let read = |visitor: &mut dyn Recover| store.recover(&mut Watched::new(visitor, &advanced));
     let (recovered, built) = build(plan, read).map_err(RecoverError::Thread)?;
     let (log, epochs, recovered) = recovered.map_err(RecoverError::Storage)?;
     for note in &recovered.notes {
         warn!("{note}");
     }
     match recovered.start {
-        Start::History { .. } => {
+        Start::History { snapshot, zxid } => {
             let (mut tree, _) = built.tree.unwrap_or_else(|| (Tree::new(tree), true));
             finish_with_warnings(&mut tree);
+            let mut needed = snapshot.map(|(path, zxid, _)| written(path, zxid));
             if recovered.is_fuzzy {
-                write_snapshot(config, store, &mut tree).map_err(RecoverError::FirstSnapshot)?;
+                let path = write_snapshot(config, store, &mut tree);
+                needed = Some(written(path.map_err(RecoverError::FirstSnapshot)?, zxid));
             }
-            Ok((tree, Files { log, epochs }))
+            Ok((tree, Files { log, epochs }, needed))
         }
         Start::Empty | Start::Unknown => Err(RecoverError::NoData),
     }
@@ -340,8 +359,10 @@ pub(super) fn load(
     config: &Config,
     file: &SealedSnapshot,
     tree: TreeConfig,
+    advanced: Advanced<'_>,
 ) -> io::Result<Result<Tree, SnapshotError>> {
-    let (read, built) = build(plan(config, tree), |visitor| file.read(visitor))?;
+    let read = |visitor: &mut dyn Recover| file.read(&mut Watched::new(visitor, advanced));
+    let (read, built) = build(plan(config, tree), read)?;
     let built = read.and(built.tree.ok_or(SnapshotError::CutShort));
     Ok(built.map(|(tree, _)| finish_received(tree)))
 }

@@ -31,7 +31,7 @@ pub struct Outcome {
 pub struct SnapshotBoard(watch::Sender<Outcome>);
 
 impl SnapshotBoard {
-    /// Reports the snapshot that was loaded at the start.
+    /// Reports the snapshot that was loaded at the start, or after a truncation.
     pub fn loaded(&self, snapshot: Written) {
         self.0
             .send_modify(|outcome| outcome.newest = Some(snapshot));

@@ -1,12 +1,14 @@
 use super::*;
+use crate::Peer;
 use crate::output::LinkId;
 use crate::testing::{
-    agreed_member, at, empty_in, follower, incomplete, outputs, promise, save, says,
+    agreed_member, at, empty_in, follower, incomplete, member, outputs, promise, promise_to, save,
+    says,
 };
 use crate::time::Time;
 use alloc::vec::Vec;
 use grevy_proto::election::PeerState;
-use grevy_proto::quorum::Packet;
+use grevy_proto::quorum::{Packet, UNASKED};
 
 const LINK: LinkId = LinkId(7);
 
@@ -341,4 +343,84 @@ fn uptodate_puts_no_outstanding_configuration_in_force() {
         peer.handle_packet(Time(0), LINK, Packet::UpToDate);
         assert_eq!(peer.members().committed().version == version.0, is_in_force);
     }
+}
+
+/// Sends a snapshot at `zxid`, which the server then begins to install.
+fn send_snapshot(peer: &mut Peer, zxid: Zxid) {
+    peer.handle_packet(Time(0), LINK, Packet::Snap(zxid));
+    peer.snapshot_received(Time(0), LINK, zxid);
+    let (zxid, config) = (at(2, 0), "".into());
+    peer.handle_packet(Time(0), LINK, Packet::NewLeader { zxid, config });
+    outputs(peer);
+}
+
+#[test]
+fn an_installed_snapshot_is_not_asked_for_again() {
+    for loses_link in [false, true] {
+        let mut peer = incomplete(at(1, 1), at(1, 5));
+        assert_eq!(said(&promise(&mut peer, 2, LINK)), [Zxid::ZERO]);
+        send_snapshot(&mut peer, at(1, 9));
+        match loses_link {
+            true => peer.link_lost(Time(0), LINK),
+            false => peer.handle_packet(Time(0), LINK, Packet::UpToDate),
+        }
+        peer.snapshot_installed(Time(0));
+        save(&mut peer);
+        assert_eq!(said(&promise(&mut peer, 2, LinkId(8))), [at(1, 9)]);
+    }
+}
+
+#[test]
+fn only_a_grevy_leader_hears_that_a_load_advances() {
+    for is_grevy in [true, false] {
+        let mut peer = member(1, at(1, 3), at(1, 7));
+        promise_to(&mut peer, 2, LINK, is_grevy);
+        send_snapshot(&mut peer, at(1, 9));
+        peer.load_advanced();
+        let (zxid, heard) = (UNASKED, Some(Vec::new()));
+        let packet = Packet::Ping { zxid, heard };
+        let report = is_grevy.then_some(Output::Send { link: LINK, packet });
+        assert_eq!(outputs(&mut peer), report.as_slice());
+    }
+}
+
+#[test]
+fn a_grevy_leader_gets_one_acknowledgement_for_a_sync_and_a_java_leader_all() {
+    for (is_grevy, expected) in [(true, &[at(2, 2)][..]), (false, &[at(2, 1), at(2, 2)])] {
+        let mut peer = member(1, at(1, 3), at(1, 7));
+        promise_to(&mut peer, 2, LINK, is_grevy);
+        let (zxid, config) = (at(2, 0), "".into());
+        peer.handle_packet(Time(0), LINK, Packet::Diff(at(1, 7)));
+        peer.handle_packet(Time(0), LINK, Packet::NewLeader { zxid, config });
+        peer.handle_packet(Time(0), LINK, Packet::UpToDate);
+        save(&mut peer);
+        for counter in 1..=3 {
+            let (zxid, entry) = (at(2, counter), [].into());
+            peer.handle_packet(Time(0), LINK, Packet::Proposal { zxid, entry });
+        }
+        peer.log_synced(Time(0), at(2, 2));
+        assert_eq!(acknowledges(&outputs(&mut peer)), expected);
+        peer.log_synced(Time(0), at(2, 3));
+        assert_eq!(acknowledges(&outputs(&mut peer)), [at(2, 3)]);
+    }
+}
+
+#[test]
+fn the_memory_for_a_backlog_is_given_up_once_the_learner_serves() {
+    let mut peer = follower(at(1, 3), at(1, 7), 2, LINK);
+    peer.handle_packet(Time(0), LINK, Packet::Diff(at(1, 7)));
+    let (zxid, config) = (at(2, 0), "".into());
+    peer.handle_packet(Time(0), LINK, Packet::NewLeader { zxid, config });
+    for counter in 1..=70_000 {
+        let (zxid, entry) = (at(2, counter), [].into());
+        peer.handle_packet(Time(0), LINK, Packet::Inform { zxid, entry });
+        save(&mut peer);
+    }
+    assert!(peer.take_surplus().is_empty());
+    peer.handle_packet(Time(0), LINK, Packet::UpToDate);
+    assert_eq!(
+        [(); 2].map(|()| peer.take_surplus().is_empty()),
+        [false, true]
+    );
+    assert_eq!(peer.committed(), at(2, 70_000));
 }

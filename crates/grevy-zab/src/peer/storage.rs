@@ -5,9 +5,11 @@ use crate::common::Epochs;
 use crate::election::VoterStatus;
 use crate::output::LinkId;
 use crate::past::Written;
+use crate::surplus::Surplus;
 use crate::time::Time;
+use alloc::vec::Vec;
 use grevy_proto::Zxid;
-use grevy_proto::quorum::Packet;
+use grevy_proto::quorum::{Packet, UNASKED};
 
 impl Peer {
     /// Sets how many `bytes` of committed transactions may wait for the disk, and how many for a learner that needs files.
@@ -20,6 +22,17 @@ impl Peer {
     /// Most bytes of committed transactions that may wait for the disk.
     pub fn most_lag(&self) -> usize {
         self.common.most_lag
+    }
+
+    /// Returns the memory that queues have needed for a backlog.
+    pub fn take_surplus(&mut self) -> Surplus {
+        let mut surplus = Surplus::default();
+        surplus.take_from(&mut self.common.outputs);
+        self.common.history.shrink(&mut surplus);
+        if let Role::Learning(learner) = &mut self.role {
+            learner.shrink(&mut surplus);
+        }
+        surplus
     }
 
     /// Whether the storage is cutting or replacing the history. The state must not be read meanwhile.
@@ -73,6 +86,18 @@ impl Peer {
         self.advance(now);
     }
 
+    /// Reports that the storage makes progress with loading the state, for a truncation or from a snapshot.
+    /// A Grevy leader then keeps the connection. A Java leader would take the packet for a wrong answer to NEWLEADER.
+    pub fn load_advanced(&mut self) {
+        if let Role::Learning(learner) = &self.role
+            && let Some(link) = learner.link()
+            && self.common.leader_confirms
+        {
+            let (zxid, heard) = (UNASKED, Some(Vec::new()));
+            self.common.send(link, Packet::Ping { zxid, heard });
+        }
+    }
+
     /// Reports that [`Output::Truncate`](crate::Output::Truncate) is done.
     pub fn truncated(&mut self, now: Time) {
         self.rewritten(now);
@@ -98,6 +123,8 @@ impl Peer {
 
     /// Reports that [`Output::InstallSnapshot`](crate::Output::InstallSnapshot) is done.
     pub fn snapshot_installed(&mut self, now: Time) {
+        // The state is the leader's now, also if the connection ends before UPTODATE.
+        self.common.distrusted = false;
         if self.common.makes_way {
             // Transactions behind the snapshot may be missing until the epoch is entered.
             self.voter_status = VoterStatus::Abstaining;

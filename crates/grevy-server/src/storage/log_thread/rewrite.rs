@@ -1,7 +1,7 @@
 //! Changes a learner's history as its leader orders: removes the end, or replaces all of it. Also
 //! reads a leader's own log back for a learner.
 
-use super::{aside, save_origin};
+use super::{Next, aside, save_origin};
 use crate::budget::Budget;
 use crate::storage::arrived::{Arrived, State};
 use crate::storage::recovery::{self, Files, RecoverError};
@@ -11,7 +11,7 @@ use grevy_proto::Zxid;
 use grevy_storage::epochs::EpochError;
 use grevy_storage::log::TruncateError;
 use grevy_storage::snapshot::{SealedSnapshot, SnapshotError};
-use grevy_storage::{DiskError, Log, LogError, Replaced};
+use grevy_storage::{DiskError, Log, LogError, Rejected, Replaced};
 use grevy_tree::Tree;
 use grevy_zab::{LinkId, LogEntry};
 use std::fmt;
@@ -38,6 +38,14 @@ pub(super) enum RewriteError {
 }
 
 impl RewriteError {
+    /// Whether this server's disk may be the cause.
+    pub(super) fn concerns_disk(&self) -> bool {
+        !matches!(
+            self,
+            Self::Load(SnapshotError::Body(_)) | Self::Rebuild(RecoverError::Thread(_))
+        )
+    }
+
     /// Whether a full disk is the only cause.
     pub(super) fn is_full(&self) -> bool {
         match self {
@@ -114,8 +122,13 @@ pub(super) fn truncate(
             make_room(shared);
         }
         let config = shared.tree.read().config().clone();
-        let recovered = recovery::rebuild(&shared.config, &shared.store, config);
-        let (tree, reopened) = recovered.map_err(RewriteError::Rebuild)?;
+        let advanced = || shared.node.load_advanced();
+        let recovered = recovery::reload(&shared.config, &shared.store, config, advanced);
+        let (tree, reopened, snapshot) = recovered.map_err(RewriteError::Rebuild)?;
+        // The truncation may have removed a newer snapshot, which must not count as deleted by somebody else.
+        if let Some(snapshot) = snapshot {
+            shared.snapshots.loaded(snapshot);
+        }
         files = reopened;
         shared.replace_tree(tree);
     }
@@ -132,20 +145,29 @@ pub(super) fn truncate(
     Ok(Truncated::Refused(files))
 }
 
-/// Makes a leader's snapshot the base of the history, and its state the server's.
+/// Makes a leader's snapshot the base of the history, and its state the server's. A server that stops during the load
+/// keeps its own history, and must write nothing that was to follow the snapshot.
 pub(super) fn install(
     shared: &Shared,
     files: &mut Files,
     arrived: Arrived,
     kept: &[LogEntry],
-) -> Result<(), RewriteError> {
+) -> Result<Next, RewriteError> {
     let quiet = shared.stop_snapshot();
     let is_included = aside::is_included(shared, &files.log, &arrived);
     let Arrived { zxid, file, state } = arrived;
     // Loading comes first, so that a damaged snapshot replaces no file.
     let tree = match state {
         State::Loaded(tree) => *tree,
-        State::InFile(_) => load(shared, &file)?,
+        State::InFile(_) => match load(shared, &file) {
+            Err(_) if shared.is_stopping() => {
+                info!("gave up loading the leader's snapshot; this server keeps its own files");
+                // Best effort: the next start removes the file, too.
+                let _ = file.discard();
+                return Ok(Next::Stop);
+            }
+            loaded => loaded?,
+        },
     };
     let replaced = match is_included {
         true => Replaced::Included,
@@ -173,6 +195,7 @@ pub(super) fn install(
         tree.znode_count(),
         file.path.display()
     );
+    shared.node.load_advanced();
     tell_of_renamed(shared);
     shared.replace_tree(tree);
     drop(quiet);
@@ -182,14 +205,21 @@ pub(super) fn install(
         wall_ms: shared.clock.now().wall_ms,
     });
     shared.node.snapshot_installed();
-    Ok(())
+    Ok(Next::GoOn)
 }
 
 /// Frees this server's tree, and then loads the leader's snapshot.
 fn load(shared: &Shared, file: &SealedSnapshot) -> Result<Tree, RewriteError> {
     make_room(shared);
     let config = shared.tree.read().config().clone();
-    match recovery::load(&shared.config, file, config) {
+    let advanced = || {
+        shared.node.load_advanced();
+        match shared.is_stopping() {
+            true => Err(Rejected("the server stops".to_owned())),
+            false => Ok(()),
+        }
+    };
+    match recovery::load(&shared.config, file, config, &advanced) {
         Ok(loaded) => loaded.map_err(RewriteError::Load),
         Err(error) => Err(RewriteError::Rebuild(RecoverError::Thread(error))),
     }
