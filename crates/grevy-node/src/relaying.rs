@@ -255,7 +255,8 @@ impl Node {
 
     /// Live sessions of observers that are late with their reports, which may have heard them. To the
     /// leader this follower is punctual, so it would not wait for them. Each session is returned until
-    /// its timeout after the last report that named it, and so ends after twice that time. `searched`: the time of the last call.
+    /// its timeout after the last report that named it, and so ends after about twice that time.
+    /// `searched`: the time up to which the last report has looked.
     pub(crate) fn heard_by_late(&mut self, now: Now, searched: Time) -> Vec<Sign> {
         let held = self.wait_for_lost_learner();
         let Revalidations { homes, reports, .. } = &mut self.revalidations;
