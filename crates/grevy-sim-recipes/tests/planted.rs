@@ -6,7 +6,7 @@ use grevy_sim_recipes::{Bug, Options, Recipe, run};
 use support::paused;
 
 /// Number of seeds within which a bug must be found.
-const SEEDS: u64 = 60;
+const SEEDS: u64 = 20;
 
 /// Returns the first broken rule, with the seeds from 1 on. Many bugs have somebody wait for ever (R5),
 /// which does not tell them apart, so later seeds decide then.

@@ -27,6 +27,9 @@ use grevy_proto::quorum::{LearnerInfo, Packet};
 use grevy_proto::{Epoch, ServerId, Zxid};
 use replaced::{lost, warn_of_replacement};
 
+/// Most transactions of one sync that a Grevy leader is told of one by one.
+const MOST_ACKS: usize = 1000;
+
 /// Kind of a learner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LearnerKind {
@@ -775,16 +778,16 @@ impl Learner {
         self.acknowledge(common);
     }
 
-    /// Acknowledges the durable transactions. A Java leader waits for each, and a Grevy leader needs only the
-    /// newest. Until UPTODATE no leader waits for any.
+    /// Acknowledges the durable transactions. A Java leader waits for each, and a Grevy leader gets only the
+    /// newest of a backlog. Until UPTODATE no leader waits for any.
     fn acknowledge(&mut self, common: &mut Common) {
         let Some(link) = self.link.filter(|_| self.serves()) else {
             return;
         };
         let waiting = &mut self.unacknowledged;
         let durable = waiting.partition_point(|it| *it <= common.durable);
-        let implied = match common.leader_confirms {
-            true => durable.saturating_sub(1),
+        let implied = match common.leader_confirms && durable > MOST_ACKS {
+            true => durable - 1,
             false => 0,
         };
         for zxid in waiting.drain(..durable).skip(implied) {

@@ -32,7 +32,7 @@ impl Driver {
         let (mut stall, mut next_warning) = (Stall::default(), NOTICED);
         loop {
             tokio::time::sleep(INTERVAL).await;
-            // A node that waits for its disk has no timer, which would bring the reminders that it has no leader.
+            // Logs the reminders of a missing leader. Nothing else does while the node only waits for its disk.
             self.look_at_node(|node| {
                 self.ensemble
                     .settled(node, self.clock.time(), &self.metrics)

@@ -16,7 +16,7 @@ const BOUND: Duration = Duration::from_secs(15);
 /// `initLimit`, in ticks of 200 ms.
 const INIT_TICKS: u32 = 150;
 /// Most elections that a scene starts to meet the moment that it needs.
-const ELECTIONS: usize = 400;
+const ELECTIONS: usize = 50;
 
 /// The fate of the servers that stay away.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -41,8 +41,6 @@ pub fn deaf_servers(seed: u64, deafness: Deafness, bug: Option<Bug>) -> Outcome 
         };
     }
     play(options, |world| {
-        // The slowest links can delay a handshake by a whole timeout.
-        world.ctx.network.calm_down();
         world.run_for(Duration::from_secs(2));
         // Clients that wait for a write would leave a server that cannot commit it.
         world.clients.iter_mut().for_each(|c| c.quiet = true);

@@ -473,10 +473,7 @@ impl Server {
         }
         self.replace_tree(ctx, received.tree);
         let now = self.now_of(ctx);
-        self.with_node(ctx, |node, tree, _| {
-            node.load_advanced(now);
-            node.snapshot_installed(now, tree);
-        });
+        self.with_node(ctx, |node, tree, _| node.snapshot_installed(now, tree));
         Ok(())
     }
 

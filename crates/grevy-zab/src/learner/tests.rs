@@ -385,8 +385,8 @@ fn only_a_grevy_leader_hears_that_a_load_advances() {
 }
 
 #[test]
-fn a_grevy_leader_gets_one_acknowledgement_for_a_sync_and_a_java_leader_all() {
-    for (is_grevy, expected) in [(true, &[at(2, 2)][..]), (false, &[at(2, 1), at(2, 2)])] {
+fn a_grevy_leader_gets_one_acknowledgement_for_a_backlog_and_a_java_leader_all() {
+    for (is_grevy, first, last) in [(true, 1, 1000), (true, 1001, 1001), (false, 1, 1001)] {
         let mut peer = member(1, at(1, 3), at(1, 7));
         promise_to(&mut peer, 2, LINK, is_grevy);
         let (zxid, config) = (at(2, 0), "".into());
@@ -394,14 +394,15 @@ fn a_grevy_leader_gets_one_acknowledgement_for_a_sync_and_a_java_leader_all() {
         peer.handle_packet(Time(0), LINK, Packet::NewLeader { zxid, config });
         peer.handle_packet(Time(0), LINK, Packet::UpToDate);
         save(&mut peer);
-        for counter in 1..=3 {
+        for counter in 1..=last + 1 {
             let (zxid, entry) = (at(2, counter), [].into());
             peer.handle_packet(Time(0), LINK, Packet::Proposal { zxid, entry });
         }
-        peer.log_synced(Time(0), at(2, 2));
+        peer.log_synced(Time(0), at(2, last));
+        let expected: Vec<_> = (first..=last).map(|counter| at(2, counter)).collect();
         assert_eq!(acknowledges(&outputs(&mut peer)), expected);
-        peer.log_synced(Time(0), at(2, 3));
-        assert_eq!(acknowledges(&outputs(&mut peer)), [at(2, 3)]);
+        peer.log_synced(Time(0), at(2, last + 1));
+        assert_eq!(acknowledges(&outputs(&mut peer)), [at(2, last + 1)]);
     }
 }
 

@@ -94,10 +94,8 @@ struct Silence {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Sent {
     All,
-    /// The socket takes no more for now.
+    /// The socket takes no more for now, or the turn is over.
     Some,
-    /// The socket may take more, but others get their turn first.
-    Turn,
     /// A snapshot comes next, which the caller must send.
     UpTo(Zxid),
 }
@@ -247,7 +245,7 @@ impl Link {
                 Err(error) => return Err(error),
             }
         }
-        Ok(Sent::Turn)
+        Ok(Sent::Some)
     }
 
     /// Sends the output that other threads have left, until the connection breaks.
@@ -293,7 +291,7 @@ impl Link {
                 self.tell_of_lag(events);
                 self.woken.notified().await;
             }
-            Sent::Some | Sent::Turn => {
+            Sent::Some => {
                 tokio::task::yield_now().await;
                 self.socket.writable().await?;
                 // A learner is silent until UPTODATE has arrived behind a long queue. Only a reader empties a full socket.
