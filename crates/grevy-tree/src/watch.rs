@@ -21,6 +21,7 @@ pub use leaving::Leaving;
 pub use report::WatchedPaths;
 
 use crate::change::ChangeKind;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use foldhash::fast::FixedState;
 use grevy_proto::event::EventType;
@@ -120,8 +121,8 @@ pub struct WatchTable {
     in_child_table: usize,
     /// The number of persistent and recursive watches.
     lasting: usize,
-    /// The number of persistent watches on each path that has any.
-    persistent: HashMap<PathId, usize, FixedState>,
+    /// The number of persistent watches on each path that has any. A hash table would move all of them when it grows.
+    persistent: BTreeMap<PathId, usize>,
     /// The number of watchers of all paths together.
     entries: usize,
     /// Bytes of the shares of all watchers that are [leaving](Leaving).
@@ -137,11 +138,11 @@ impl WatchTable {
         let hasher = FixedState::with_seed(hash_seed);
         Self {
             paths: Paths::new(hasher.clone()),
-            watchers: HashMap::with_hasher(hasher.clone()),
+            watchers: HashMap::with_hasher(hasher),
             in_data_table: 0,
             in_child_table: 0,
             lasting: 0,
-            persistent: HashMap::with_hasher(hasher),
+            persistent: BTreeMap::new(),
             entries: 0,
             leaving: 0,
             examined: 0,

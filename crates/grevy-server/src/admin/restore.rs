@@ -223,7 +223,7 @@ fn decide(parts: &Parts, wish: &Wish, loaded: Loaded) -> Result<Done, Refusal> {
         warning,
     } = loaded;
     let origin = Origin::of(&tree, zxid, parts.clock.now().wall_ms);
-    let doubt = origin.doubt(&parts.tree.read());
+    let doubt = origin.doubt(&parts.tree.read_long().0);
     if let Some(doubt) = doubt.filter(|_| !wish.is_foreign) {
         let text =
             format!("{doubt}. Nothing has changed. If this is right, add ?otherEnsemble=true");

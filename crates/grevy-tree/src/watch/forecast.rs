@@ -85,9 +85,6 @@ impl WatchTable {
             0 => self.persistent.remove(&id),
             count => self.persistent.insert(id, count),
         };
-        if self.persistent.len() < self.persistent.capacity() / 8 {
-            self.persistent.shrink_to(self.persistent.len() * 2);
-        }
     }
 }
 
@@ -115,7 +112,7 @@ mod tests {
             table.add(WatcherId(0), &path, WatchMode::Persistent);
         }
         table.remove_watcher(WatcherId(0));
-        assert!(table.persistent.capacity() < 20);
+        assert!(table.persistent.is_empty());
     }
 
     #[test]

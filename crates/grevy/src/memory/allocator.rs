@@ -18,7 +18,7 @@ use std::time::Duration;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The alignment of spares, in bytes. Hash tables need so much.
 const ALIGNED: usize = 16;
-/// Blocks of more bytes are left to the heap when their size changes. A copy takes long, and glibc needs none.
+/// Blocks of more bytes are left to the heap when their size changes. A copy takes long, and the heap mostly needs none.
 const COPIED: usize = 2 << 20;
 
 #[global_allocator]
@@ -124,15 +124,29 @@ unsafe impl GlobalAlloc for Allocator {
             // SAFETY: the caller owns the block, which has the old layout in the heap.
             return unsafe { Heap.realloc(start, old, new.size()) };
         }
-        // SAFETY: the caller promises a size above zero, and gives up the old block. Both have `shared` bytes.
-        unsafe {
-            let moved = self.alloc(wanted);
-            if !moved.is_null() {
-                moved.copy_from_nonoverlapping(start, shared);
-                self.dealloc(start, layout);
-            }
-            moved
+        // SAFETY: the caller's promises are passed on.
+        unsafe { resize_by_copy(self, start, layout, size) }
+    }
+}
+
+/// Moves the content of a block to a new one of `size` bytes.
+///
+/// # Safety
+/// As for [`GlobalAlloc::realloc`].
+pub(super) unsafe fn resize_by_copy(
+    heap: &impl GlobalAlloc,
+    start: *mut u8,
+    layout: Layout,
+    size: usize,
+) -> *mut u8 {
+    // SAFETY: the caller promises a valid size above zero, and gives up the old block. Both blocks have the copied bytes.
+    unsafe {
+        let moved = heap.alloc(Layout::from_size_align_unchecked(size, layout.align()));
+        if !moved.is_null() {
+            moved.copy_from_nonoverlapping(start, layout.size().min(size));
+            heap.dealloc(start, layout);
         }
+        moved
     }
 }
 

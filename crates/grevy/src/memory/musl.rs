@@ -1,8 +1,12 @@
-//! The allocator of the packages: mimalloc.
+//! The allocator of the packages: mimalloc, and musl's own for huge blocks.
 
+use mimalloc::MiMalloc;
+use std::alloc::{GlobalAlloc, Layout, System};
 use std::ffi::{c_int, c_long};
 
-pub use mimalloc::MiMalloc as Heap;
+/// Size from which on a block comes from musl, which resizes it without a copy. mimalloc copies: that stopped all clients for
+/// 260 ms when a table of the tree outgrew four million znodes.
+const HUGE: usize = 4 << 20;
 
 /// From `mimalloc.h`: after how many milliseconds free memory is returned.
 const PURGE_DELAY: c_int = 15;
@@ -15,6 +19,41 @@ unsafe extern "C" {
     safe fn mi_option_set(option: c_int, value: c_long);
     safe fn mi_thread_init();
     safe fn mi_collect(force: bool);
+}
+
+/// Both allocators together.
+pub struct Heap;
+
+// SAFETY: the size of a block tells its allocator, which gets the caller's promises unchanged.
+unsafe impl GlobalAlloc for Heap {
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        match layout.size() {
+            ..HUGE => unsafe { MiMalloc.alloc(layout) },
+            _ => unsafe { System.alloc(layout) },
+        }
+    }
+
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        match layout.size() {
+            ..HUGE => unsafe { MiMalloc.alloc_zeroed(layout) },
+            _ => unsafe { System.alloc_zeroed(layout) },
+        }
+    }
+
+    unsafe fn dealloc(&self, start: *mut u8, layout: Layout) {
+        match layout.size() {
+            ..HUGE => unsafe { MiMalloc.dealloc(start, layout) },
+            _ => unsafe { System.dealloc(start, layout) },
+        }
+    }
+
+    unsafe fn realloc(&self, start: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        match (layout.size(), size) {
+            (..HUGE, ..HUGE) => unsafe { MiMalloc.realloc(start, layout, size) },
+            (HUGE.., HUGE..) => unsafe { System.realloc(start, layout, size) },
+            _ => unsafe { super::allocator::resize_by_copy(self, start, layout, size) },
+        }
+    }
 }
 
 /// Has memory returned to the system a moment after it is free.
