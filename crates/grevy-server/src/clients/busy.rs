@@ -33,6 +33,8 @@ const BUSY: usize = 64;
 const ROUND: usize = 1024;
 /// Work for a step of a TLS handshake.
 const HANDSHAKE: usize = ROUND / 2;
+/// Work for closing a socket and forgetting its connection.
+const ENDING: usize = BUSY;
 /// Work for one step of cleaning up after a connection.
 const CLEANING: usize = 2 * BUSY;
 /// Time after which each turn of cleaning up has one more step. Else new connections could leave more than gets done.
@@ -199,6 +201,14 @@ pub struct Busyness {
 }
 
 impl Busyness {
+    /// Begins with a new connection. The next round gets time for one more end, so that ends keep up with arrivals.
+    pub fn of_newcomer() -> Self {
+        BUSY_LINE.with_borrow_mut(|busy| {
+            busy.for_quiet += if busy.line.is_empty() { 0 } else { ENDING };
+        });
+        Self::default()
+    }
+
     /// Waits for the connection's turn. Returns the state to pass to [`Busyness::end_turn`].
     pub fn poll_turn(&mut self, id: ClientId, cx: &Context<'_>) -> Poll<Self> {
         self.standing = BUSY_LINE.with_borrow_mut(|busy| match self.standing {
@@ -244,12 +254,21 @@ impl Busyness {
     /// Counts a step of a TLS handshake, which tells nothing about later turns. Returns `false` if the step has to
     /// wait in line.
     pub fn may_shake_hands(&mut self) -> bool {
+        self.may_do(HANDSHAKE)
+    }
+
+    /// Does the same for the end of the connection. Thousands end together when a proxy or a host fails.
+    pub fn may_end(&mut self) -> bool {
+        self.may_do(ENDING)
+    }
+
+    fn may_do(&mut self, work: usize) -> bool {
         match self.standing {
             Standing::OnTrial => {
                 self.standing = Standing::Outgrown;
-                self.add(HANDSHAKE);
+                self.add(work);
             }
-            Standing::Quiet => BUSY_LINE.with_borrow_mut(|busy| busy.was_busy(HANDSHAKE)),
+            Standing::Quiet => BUSY_LINE.with_borrow_mut(|busy| busy.was_busy(work)),
             _ => {}
         }
         !self.has_outgrown_trial()
@@ -349,6 +368,25 @@ mod tests {
         assert_eq!(at_once, [2, 2]);
         let in_line = all.iter().filter(|it| it.standing == Standing::InLine);
         assert_eq!(in_line.count(), 96);
+    }
+
+    #[test]
+    fn ends_that_come_together_wait_in_line_and_keep_up_with_newcomers() {
+        let cx = Context::from_waker(Waker::noop());
+        let mut open: Vec<_> = (0..500)
+            .map(|id| (ClientId(id), Busyness::default()))
+            .collect();
+        let mut end_some = || {
+            let before = open.len();
+            open.retain_mut(|(id, it)| !(it.poll_turn(*id, &cx).is_ready() && it.may_end()));
+            before - open.len()
+        };
+        assert_eq!([(); 3].map(|()| end_some()), [16, 16, 0]);
+        for _ in 0..100 {
+            Busyness::of_newcomer();
+        }
+        BUSY_LINE.with_borrow_mut(BusyLine::begin_round);
+        assert_eq!(end_some(), 100);
     }
 
     #[tokio::test]

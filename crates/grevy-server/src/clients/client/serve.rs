@@ -70,6 +70,8 @@ pub(super) enum State {
     /// All output and the end of the stream are sent. Input is received and dropped, so that the
     /// client reads the last reply before it learns of the end.
     Draining,
+    /// The client is gone, and the task waits for its turn to end.
+    Over,
 }
 
 /// The work that is left after sending.
@@ -133,18 +135,18 @@ impl Serve {
             is_ending: false,
             next: Next::Ready,
             is_away: false,
-            busyness: Busyness::default(),
+            busyness: Busyness::of_newcomer(),
         })
     }
 
     /// Serves the connection when its turn has come. An aborted one frees its memory at once.
-    fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let client = &*self.client;
         if client.aborted.load(Ordering::Relaxed) {
             // The worker would wait for the connection until its long request is done.
             return match client.at_work.is_locked() {
                 true => Poll::Pending,
-                false => Poll::Ready(Ok(())),
+                false => Poll::Ready(()),
             };
         }
         self.busyness
@@ -154,10 +156,21 @@ impl Serve {
             .awaits_turn
             .store(turn.is_pending(), Ordering::Relaxed);
         let before = ready!(turn);
-        let served = self.poll_serve(cx);
+        if self.state == State::Over {
+            return Poll::Ready(());
+        }
+        let mut served = self.poll_serve(cx);
+        if let Poll::Ready(Err(error)) = &served {
+            debug!(peer = %self.client.peer, "connection ended: {error}");
+            if self.state == State::Serving && self.unhandled.is_none() && !self.busyness.may_end()
+            {
+                self.state = State::Over;
+                served = give_way(cx);
+            }
+        }
         self.count_received();
         self.busyness.end_turn(before);
-        served
+        served.map(drop)
     }
 
     fn poll_serve(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -552,15 +565,7 @@ impl Future for Serve {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         self.client.waker.register(cx.waker());
-        match self.poll_turn(cx) {
-            Poll::Pending => Poll::Pending,
-            Poll::Ready(result) => {
-                if let Err(error) = result {
-                    debug!(peer = %self.client.peer, "connection ended: {error}");
-                }
-                Poll::Ready(())
-            }
-        }
+        self.poll_turn(cx)
     }
 }
 
