@@ -35,7 +35,7 @@ use crate::pace::Pace;
 use crate::read_only::ReadOnly;
 use crate::reaper::Reaper;
 use crate::relaying::Revalidations;
-use crate::reports::PlainLeader;
+use crate::reports::{PlainLeader, Unanswered};
 use crate::routes::Routes;
 use crate::session_clock::SessionClock;
 use crate::sessions::Resuming;
@@ -167,6 +167,7 @@ pub struct Node {
     pub(crate) ping_overdue: Time,
     /// The signs in such reports that the next answer repeats.
     pub(crate) reported_unasked: BTreeMap<SessionId, Sign>,
+    pub(crate) unanswered: Option<Unanswered>,
     pub(crate) plain_leader: PlainLeader,
     /// The epoch in which this server last began to serve.
     pub(crate) served_in: Option<Epoch>,
@@ -311,6 +312,7 @@ impl Node {
             reported: now.time,
             ping_overdue: now.time,
             reported_unasked: BTreeMap::new(),
+            unanswered: None,
             plain_leader: PlainLeader::Unasked,
             served_in: None,
             expiry: Expiry::default(),
@@ -485,6 +487,7 @@ impl Node {
             self.local.clock.next_deadline().filter(|_| serves),
             (self.service == Service::Paused).then(|| self.paused_since + self.patience()),
             self.pace.next_beat(),
+            self.unanswered.as_ref().map(Unanswered::due),
             self.turns.due(),
             self.java_requests_due(),
             self.slow_watchers.next_beat(),

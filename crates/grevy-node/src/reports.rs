@@ -3,8 +3,9 @@
 //! A report answers the leader's ping. On a narrow link, that ping can wait behind transactions for longer than sessions
 //! last. A learner that gets data but no pings therefore reports unasked.
 
+mod search;
+
 use crate::clients::Clients;
-use crate::connection::ClientId;
 use crate::node::Node;
 use crate::output::Service;
 use crate::signs::{self, Entry, Sign};
@@ -15,9 +16,10 @@ use core::time::Duration;
 use grevy_proto::quorum::{ECHO, Packet, UNASKED};
 use grevy_proto::{SessionId, Zxid};
 use grevy_zab::{LinkId, Part};
+use search::Search;
 
 /// Least time between two searches for the sessions that a learner has heard, for each session. A search takes a tenth of it.
-const REPORT_REST: Duration = Duration::from_micros(2);
+const REPORT_REST: Duration = Duration::from_micros(5);
 /// Longest wait of a Java client between two attempts at the same server.
 const RETRY: Duration = Duration::from_secs(2);
 
@@ -28,6 +30,20 @@ pub(crate) enum PlainLeader {
     Unasked,
     Unknown,
     Java,
+}
+
+/// Pings that wait for the end of a search.
+#[derive(Debug)]
+pub(crate) struct Unanswered {
+    pings: Vec<Zxid>,
+    search: Search,
+}
+
+impl Unanswered {
+    /// The time from which on the next slice is due.
+    pub fn due(&self) -> Time {
+        self.search.began
+    }
 }
 
 impl Node {
@@ -46,9 +62,56 @@ impl Node {
         }
     }
 
-    /// Answers the leader's ping. Repeats the sessions of unasked reports that an earlier version may have ignored.
+    /// Answers the leader's ping, now or at the end of a long search.
     pub(crate) fn answer_ping(&mut self, now: Now, clients: &impl Clients, zxid: Zxid) {
-        let mut heard = self.report(now, clients);
+        if let Some(unanswered) = &mut self.unanswered {
+            return unanswered.pings.push(zxid);
+        }
+        let Some(search) = self.search_if_rested(now) else {
+            return self.send_answer(now, clients, zxid, None);
+        };
+        self.expect_ping(now.time);
+        let pings = Vec::from([zxid]);
+        self.unanswered = Some(Unanswered { pings, search });
+        self.search_on(now, clients);
+    }
+
+    /// Does a slice of the search for which pings wait, and answers them after the last one.
+    pub(crate) fn search_on(&mut self, now: Now, clients: &impl Clients) {
+        self.redo_outdated_search(now, clients);
+        let is_done = |it: &mut Unanswered| !it.search.advance(now.time, &self.clock, clients);
+        if let Some(Unanswered { pings, search }) = self.unanswered.take_if(is_done) {
+            self.send_answers(now, clients, pings, search);
+        }
+    }
+
+    /// Replaces a search for heard sessions that has taken too long by one without slices. The leader would end sessions that
+    /// were heard since their slice. Call this before [`Node::handle_timeout`] if the time for that call may be old.
+    pub fn redo_outdated_search(&mut self, now: Now, clients: &impl Clients) {
+        let is_outdated =
+            |it: &mut Unanswered| now.time - it.search.began > self.peer.ping_interval() / 4;
+        if let Some(Unanswered { pings, .. }) = self.unanswered.take_if(is_outdated) {
+            self.send_answers(now, clients, pings, Search::new(self.reported, now.time));
+            self.follow_up(now);
+        }
+    }
+
+    fn send_answers(&mut self, now: Now, clients: &impl Clients, pings: Vec<Zxid>, search: Search) {
+        let mut search = Some(search);
+        for zxid in pings {
+            self.send_answer(now, clients, zxid, search.take());
+        }
+    }
+
+    /// Sends the answer to a ping. Repeats the sessions of unasked reports that an earlier version may have ignored.
+    fn send_answer(
+        &mut self,
+        now: Now,
+        clients: &impl Clients,
+        zxid: Zxid,
+        search: Option<Search>,
+    ) {
+        let mut heard = self.report(now, clients, search);
         if !self.reported_unasked.is_empty() {
             let mut all = core::mem::take(&mut self.reported_unasked);
             keep_latest(&mut all, &heard);
@@ -63,12 +126,15 @@ impl Node {
         if now.time < self.ping_overdue || self.service != Service::Open {
             return;
         }
+        if self.unanswered.is_some() {
+            return self.search_on(now, clients);
+        }
         let zxid = match self.plain_leader {
             PlainLeader::Java => self.applied,
             _ if self.peer.confirms_syncs() => UNASKED,
             _ => return,
         };
-        let heard = self.report(now, clients);
+        let heard = self.report(now, clients, self.search_if_rested(now));
         if zxid == UNASKED && !self.link_delay.is_understood() {
             keep_latest(&mut self.reported_unasked, &heard);
         }
@@ -89,42 +155,27 @@ impl Node {
         self.ping_overdue = now + self.peer.ping_interval() * 3 / 2;
     }
 
-    /// Returns the sessions for a report. Each sync may cause a ping, so a learner that has just looked
+    /// Begins a search. Each sync may cause a ping, so a learner that has just looked
     /// through many sessions leaves that to a later answer.
-    fn report(&mut self, now: Now, clients: &impl Clients) -> Vec<Sign> {
-        self.expect_ping(now.time);
+    fn search_if_rested(&self, now: Now) -> Option<Search> {
         let sessions = u32::try_from(self.clock.len()).unwrap_or(u32::MAX);
         let rest = REPORT_REST
             .saturating_mul(sessions)
             .min(self.config.tick / 8);
         let is_recent = self.reported > Time(0) && now.time - self.reported < rest;
-        if is_recent && !self.has_newly_late_observer(now) {
-            return core::mem::take(&mut self.also_heard);
-        }
-        let searched = self.reported;
-        let mut heard = self.heard_sessions(now, clients);
-        heard.extend(self.heard_by_late(now, searched));
-        heard
+        (!is_recent || self.has_newly_late_observer(now))
+            .then(|| Search::new(self.reported, now.time))
     }
 
-    /// Takes the sessions that this learner heard since its last search.
-    fn heard_sessions(&mut self, now: Now, clients: &impl Clients) -> Vec<Sign> {
+    /// Returns the sessions for a report, and finishes the search for that.
+    fn report(&mut self, now: Now, clients: &impl Clients, search: Option<Search>) -> Vec<Sign> {
+        self.expect_ping(now.time);
         let mut heard = core::mem::take(&mut self.also_heard);
-        let since = self.reported;
-        let new_sign = |(session, client, timeout): (SessionId, ClientId, u32)| {
-            let timeout = Duration::from_millis(timeout.into());
-            let last = clients.last_frame(client).unwrap_or_default();
-            // Clients send something three times per timeout. After a longer silence, frames may
-            // wait unread.
-            let at = match now.time - last > timeout / 2 {
-                true => last.max(clients.heard(client).unwrap_or_default()),
-                false => last,
-            };
-            let is_first_look = since - last <= timeout / 2;
-            (at >= since || is_first_look && at > last).then(|| Sign::new(session, timeout, at))
-        };
-        heard.extend(self.clock.served().filter_map(new_sign));
-        self.reported = now.time;
+        if let Some(search) = search {
+            let searched = core::mem::replace(&mut self.reported, search.began);
+            heard.extend(search.finish(now.time, &self.clock, clients));
+            heard.extend(self.heard_by_late(now, searched));
+        }
         heard
     }
 

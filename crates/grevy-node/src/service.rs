@@ -40,6 +40,8 @@ impl Node {
             return;
         }
         self.starting = false;
+        // The next leader would count these answers for its own pings.
+        self.unanswered = None;
         if self.service == Service::Open {
             self.service = Service::Paused;
             self.paused_since = now.time;

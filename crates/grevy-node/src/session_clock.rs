@@ -259,6 +259,15 @@ impl SessionClock {
         all.filter_map(|(session, entry)| Some((*session, entry.client()?, entry.timeout_ms)))
     }
 
+    /// All sessions from `first` on, each with its connection here and its timeout.
+    pub(crate) fn all_from(
+        &self,
+        first: SessionId,
+    ) -> impl Iterator<Item = (SessionId, Option<ClientId>, Duration)> {
+        let later = self.sessions.range(first..);
+        later.map(|(session, entry)| (*session, entry.client(), entry.timeout()))
+    }
+
     /// The sessions whose connections here have ended, and that may have been heard from `since` on.
     pub(crate) fn gone_since(&self, since: Time) -> impl Iterator<Item = Sign> {
         let all = self.sessions.iter();

@@ -396,6 +396,7 @@ impl Node {
         if self.turns.due().is_some_and(|due| now.time >= due) {
             self.give_turn(now, tree);
         }
+        self.search_on(now, clients);
         self.advance_java_requests(now, tree);
         self.keep_pace(now);
         self.wait_for_watchers(now, clients);

@@ -391,7 +391,7 @@ fn syncs_beside_many_sessions_at_a_follower() {
         |cluster, (leader, client, size)| {
             for _ in 0..size / 10 {
                 cluster.sync(leader, client);
-                cluster.finish_all();
+                cluster.finish_all_due();
             }
             assert_eq!(cluster.replies(leader, client).len(), size / 10);
         },

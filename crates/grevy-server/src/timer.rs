@@ -39,6 +39,8 @@ pub async fn run(driver: Arc<Driver>) {
         driver.with_node(|node, port| {
             if node.next_timeout().is_some_and(|at| at <= now.time) {
                 let (tree, _long) = driver.tree.read_long();
+                // The wait for the locks may have been long.
+                node.redo_outdated_search(driver.clock.now(), port);
                 node.handle_timeout_with_watches(now, &tree, &*driver.watches, port);
             }
         });

@@ -19,6 +19,7 @@ mod limits_of_ensembles;
 mod local_sessions;
 mod long_data;
 mod looking_back;
+mod many_sessions;
 mod moved;
 mod narrow_links;
 mod observer_master;

@@ -469,6 +469,22 @@ impl Cluster {
         while self.step_at_once() {}
     }
 
+    /// Like [`Cluster::finish_all`], with the timers that are due already.
+    pub fn finish_all_due(&mut self) {
+        self.finish_all();
+        while (0..self.len()).any(|at| self.is_due(at)) {
+            self.pass(Duration::ZERO);
+            self.finish_all();
+        }
+    }
+
+    /// Whether the server's timer is due.
+    pub fn is_due(&self, at: usize) -> bool {
+        let run = self.servers[at].run.as_ref();
+        let next = run.and_then(|run| run.node.next_timeout());
+        next.is_some_and(|next| next <= self.now.time)
+    }
+
     /// Does one of the things that are under way; `false`: there is none.
     fn step_at_once(&mut self) -> bool {
         let channels: Vec<Channel> = self
@@ -504,11 +520,7 @@ impl Cluster {
         self.now.time = self.now.time + time;
         self.now.wall_ms += time.as_millis() as i64;
         for at in 0..self.len() {
-            let due = self.servers[at].run.as_ref().is_some_and(|run| {
-                let next = run.node.next_timeout();
-                next.is_some_and(|next| next <= self.now.time)
-            });
-            if due {
+            if self.is_due(at) {
                 self.call(at, |node, now, tree, clients| {
                     node.handle_timeout(now, tree, clients);
                 });
