@@ -44,6 +44,25 @@ def test_a_leader_whose_disk_stands_still_makes_way_and_loses_nothing(new_ensemb
     ensemble.kill(3)
 
 
+def test_a_server_joins_although_the_snapshots_of_its_leader_stand_still(new_ensemble, tmp_path):
+    ensemble = new_ensemble(*["grevy"] * 4, observers=[4], config={"snapCount": "20", "initLimit": "3000"})
+    shim = Shim(tmp_path)
+    ensemble[2].environment = shim.environment
+    ensemble.start(1, 2)
+    assert ensemble.await_leader() == 2
+    ensemble.start(3)
+    shim.hold_snapshots()
+    with connected(ensemble.port(1)) as writer:
+        for _ in range(40):
+            writer.ok(Op.SET_DATA, records.set_data("/"))
+    ensemble.start(4)
+    assert ensemble.log_says(2, "has finished no write of a snapshot")
+    assert "has finished no write" in ensemble[2].ask("srvr")
+    shim.heal()
+    assert ensemble.await_mode(2) == "follower"
+    ensemble.await_same()
+
+
 @pytest.mark.parametrize("java", ["java", "java 3.5.10"])
 def test_large_writes_that_a_java_follower_forwards_together_keep_their_order(new_ensemble, java):
     ensemble = new_ensemble(java, "grevy", "grevy", config=PATIENT).start_led_by(3)

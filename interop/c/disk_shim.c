@@ -2,6 +2,7 @@
  * Makes syncs slow or makes them fail. Use it with LD_PRELOAD, and put the path of a control file in DISK_SHIM.
  * "delay MS" in that file delays each sync, "fail" makes it return EIO. An empty or missing file changes nothing.
  * "reads MS" delays each long read, and drops synced files from the page cache, where reads would pass this library.
+ * "snapshots" holds the syncs of snapshots up, until the file says something else.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -33,9 +34,20 @@ static void delay_if(const char *order, const char *pattern) {
     }
 }
 
+static int is_snapshot(int fd) {
+    char link[32], path[4096] = "";
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    const char *name = readlink(link, path, sizeof path - 1) > 0 ? strrchr(path, '/') : NULL;
+    return name && strstr(name, "snapshot");
+}
+
 static int sync_file(const char *name, int fd) {
     char order[ORDER] = "";
     read_order(order);
+    while (strcmp(order, "snapshots") == 0 && is_snapshot(fd)) {
+        usleep(50000);
+        read_order(order);
+    }
     delay_if(order, "delay %ld");
     if (strncmp(order, "fail", 4) == 0) {
         errno = EIO;

@@ -103,6 +103,10 @@ class Shim:
         """Makes every long read take this much longer, in files that are synced from now on."""
         self._order(f"reads {milliseconds}")
 
+    def hold_snapshots(self) -> None:
+        """Makes the syncs of snapshots wait until the disk is healed, as if dataDir had a disk of its own."""
+        self._order("snapshots")
+
     def fail(self):
         """Makes every sync fail with EIO."""
         self._order("fail")

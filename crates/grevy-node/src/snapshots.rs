@@ -3,6 +3,7 @@
 use crate::node::{ForLearners, Node};
 use crate::output::{Output, Service};
 use crate::time::Now;
+use core::time::Duration;
 use grevy_tree::Tree;
 
 impl Node {
@@ -13,6 +14,11 @@ impl Node {
             self.peer.snapshot_readable(now.time);
             self.follow_up(now);
         }
+    }
+
+    /// See [`Peer::snapshot_stalled`](crate::Peer::snapshot_stalled).
+    pub fn snapshot_stalled(&mut self, lasted: Duration) {
+        self.peer.snapshot_stalled(lasted);
     }
 
     /// Reports the end of the requested snapshot. `written`: it did not fail.

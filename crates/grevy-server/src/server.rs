@@ -272,7 +272,7 @@ impl Server {
         tasks.spawn(limits::watch(self.parts.clone()));
         tasks.spawn(balance::run(self.parts.clone()));
         tasks.spawn(progress::run(self.parts.clone()));
-        tasks.spawn(driver.clone().watch_for_stalls());
+        tasks.spawn(driver.clone().watch_for_stalls(self.parts.storage.clone()));
         tasks.spawn(driver.clone().fit_lag_limits());
         tasks.spawn(crate::clients::upkeep::run(serving.clone()));
         let events = driver.look_at_node(|node| node.gauge_of_shared_events());

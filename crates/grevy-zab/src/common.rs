@@ -6,6 +6,7 @@ use crate::limits::Limits;
 use crate::membership::{EnsembleMembers, Memberships};
 use crate::output::{LinkId, Output};
 use crate::past::{Holds, Lost, Origin, Past, Voters, Written, differ};
+use crate::stall::SnapshotStall;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -104,6 +105,7 @@ pub(crate) struct Common {
     /// Whether another server with data was expected to lead, and nobody has led. This process makes way
     /// for none any more.
     pub waited_in_vain: bool,
+    pub snapshot_stall: SnapshotStall,
     /// Whether the election connection to a server is up, as far as that is known.
     pub connected: BTreeMap<ServerId, bool>,
     /// Whether a truncation or installation is not done yet.

@@ -25,6 +25,7 @@ use crate::limits::Limits;
 use crate::membership::{EnsembleMembers, Memberships};
 use crate::output::{LinkId, Output, Part};
 use crate::past::{Lost, Origin, Voters, Written};
+use crate::stall::SnapshotStall;
 use crate::time::Time;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
@@ -267,6 +268,7 @@ impl Peer {
                 java_voters: BTreeSet::new(),
                 proposed_before_truncation: None,
                 waited_in_vain: false,
+                snapshot_stall: SnapshotStall::default(),
                 connected: BTreeMap::new(),
                 rewriting: false,
                 witnessed: Zxid(-1),
@@ -358,7 +360,12 @@ impl Peer {
     /// Ends the present role.
     fn look(&mut self, now: Time, why: String) {
         let Role::Learning(learner) = &self.role else {
-            return self.leave(now, now, why);
+            // A server that could save no epoch would only delay the election.
+            let until = match core::mem::take(&mut self.common.snapshot_stall.has_made_way) {
+                true => now + self.common.agreement(),
+                false => now,
+            };
+            return self.leave(now, until, why);
         };
         let mut delay = Duration::ZERO;
         // An observer that has further followers to try goes on to the next one.
@@ -385,9 +392,7 @@ impl Peer {
         self.end_relay(&why);
         let has_served = self.leads() || self.leader_link().is_some();
         let has_tried = matches!(self.role, Role::Leading(_) | Role::Learning(_));
-        if has_served {
-            self.common.overdue = 0;
-        } else if has_tried && now - self.found_at >= self.common.agreement() {
+        if has_tried && !has_served && now - self.found_at >= self.common.agreement() {
             self.common.overdue += 1;
         }
         match core::mem::replace(&mut self.role, Role::Draining { until }) {
@@ -676,6 +681,7 @@ impl Peer {
         };
         self.vote.epoch = i64::from(epoch.0);
         self.failed_joins = 0;
+        self.common.overdue = 0;
         self.served_at = now;
     }
 }

@@ -30,3 +30,25 @@ impl Stall {
         self.lasted
     }
 }
+
+/// The disk of the snapshots, as the shell [reports](crate::Peer::snapshot_stalled) it.
+#[derive(Debug, Default)]
+pub(crate) struct SnapshotStall {
+    pub lasted: Duration,
+    /// Whether this server has just ended its role because of the stall.
+    pub has_made_way: bool,
+    /// Number of stalls for which this server has made way.
+    times: u32,
+}
+
+impl SnapshotStall {
+    /// Whether the stall has outlasted `limit`. That doubles each time this server makes way, because all disks may be as slow.
+    pub fn exceeds(&self, limit: Duration) -> bool {
+        self.lasted > limit.saturating_mul(2u32.saturating_pow(self.times))
+    }
+
+    pub fn make_way(&mut self) {
+        self.has_made_way = true;
+        self.times += 1;
+    }
+}

@@ -1,8 +1,9 @@
 //! Leaders and candidates whose disks stand still.
 
 use crate::cluster::{Cluster, TICK};
-use crate::turns::{open, started};
+use crate::turns::{OBSERVER, open, started};
 use grevy_zab::Part;
+use std::time::Duration;
 
 fn times_made_way(cluster: &Cluster) -> usize {
     let notes = cluster.notes().into_iter();
@@ -37,6 +38,68 @@ fn a_leader_with_a_stuck_disk_makes_way_once_a_voter_needs_its_files() {
     cluster.all_serve(20 * TICK);
     cluster.run_for(TICK);
     cluster.check_agreement();
+}
+
+#[test]
+fn a_leader_with_a_stuck_disk_makes_way_for_an_observer_or_an_emptied_voter() {
+    for (voters, observers) in [(3, 1), (5, 0)] {
+        let mut cluster = Cluster::new(voters, observers, 1);
+        cluster.start_all();
+        cluster.all_serve(60 * TICK);
+        let leader = cluster.leader().unwrap();
+        let mut others = (0..cluster.len()).filter(|at| *at != leader);
+        let (follower, away) = (others.next().unwrap(), others.next_back().unwrap());
+        let client = open(&mut cluster, follower);
+        cluster.finish_all();
+        cluster.kill(away);
+        cluster.wipe(away);
+        cluster.stuck.insert(leader);
+        cluster.create(follower, client, "/new");
+        cluster.run_for(8 * TICK);
+        cluster.start(away);
+        cluster.run_within("its return", 4 * TICK, |it| it.serves(away));
+        assert!(cluster.exists(away, "/new") && cluster.session(follower, client).is_some());
+        assert_eq!(times_made_way(&cluster), 1);
+    }
+}
+
+/// Returns an ensemble whose leader does not finish the observer's snapshot. Its log has no work.
+fn with_stuck_snapshot() -> (Cluster, [usize; 3]) {
+    let (mut cluster, voters) = started(|it| it.always_snapshot = true);
+    cluster.finish_all();
+    cluster.kill(OBSERVER);
+    cluster.stuck.insert(voters[0]);
+    cluster.start(OBSERVER);
+    cluster.run_for(8 * TICK);
+    assert!(cluster.serves(voters[0]) && !cluster.serves(OBSERVER));
+    (cluster, voters)
+}
+
+#[test]
+fn a_leader_with_a_stuck_snapshot_makes_way_and_returns_later() {
+    let (mut cluster, [leader, ..]) = with_stuck_snapshot();
+    cluster.report_snapshot_stall(leader, 8 * TICK);
+    cluster.run_within("the join", 3 * TICK, |it| it.serves(OBSERVER));
+    assert_eq!(times_made_way(&cluster), 1);
+    cluster.stuck.clear();
+    cluster.report_snapshot_stall(leader, Duration::ZERO);
+    cluster.all_serve(12 * TICK);
+    cluster.check_agreement();
+}
+
+#[test]
+fn a_leader_with_a_stuck_snapshot_stays_if_nobody_waits_or_the_quorum_needs_it() {
+    for lacks_voter in [false, true] {
+        let (mut cluster, [leader, follower, _]) = with_stuck_snapshot();
+        cluster.kill(if lacks_voter { follower } else { OBSERVER });
+        cluster.run_for(TICK);
+        cluster.report_snapshot_stall(leader, 99 * TICK);
+        cluster.run_for(8 * TICK);
+        assert_eq!(
+            (cluster.leader(), times_made_way(&cluster)),
+            (Some(leader), 0)
+        );
+    }
 }
 
 /// Returns an ensemble of five whose leader is dead, and the server that has just been elected.

@@ -2,6 +2,7 @@
 
 use grevy_proto::Zxid;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::watch;
 
 /// A snapshot that is complete and on the disk.
@@ -28,18 +29,35 @@ pub struct Outcome {
 
 /// The board with the outcome of snapshots.
 #[derive(Debug, Default)]
-pub struct SnapshotBoard(watch::Sender<Outcome>);
+pub struct SnapshotBoard {
+    outcome: watch::Sender<Outcome>,
+    /// Counts the beginnings and the ends of the snapshot thread's operations of the disk.
+    edges: AtomicU64,
+}
 
 impl SnapshotBoard {
+    /// Runs an operation of the disk so that others can see it hang. Only for the snapshot thread.
+    pub(super) fn at_disk<T>(&self, operation: impl FnOnce() -> T) -> T {
+        self.edges.fetch_add(1, Ordering::Relaxed);
+        let result = operation();
+        self.edges.fetch_add(1, Ordering::Relaxed);
+        result
+    }
+
+    /// The number of the operation that is under way, if any.
+    pub(crate) fn operation(&self) -> Option<u64> {
+        Some(self.edges.load(Ordering::Relaxed)).filter(|edges| edges % 2 == 1)
+    }
+
     /// Reports the snapshot that was loaded at the start, or after a truncation.
     pub fn loaded(&self, snapshot: Written) {
-        self.0
+        self.outcome
             .send_modify(|outcome| outcome.newest = Some(snapshot));
     }
 
     /// Reports a snapshot that was written.
     pub fn written(&self, snapshot: Written) {
-        self.0.send_modify(|outcome| {
+        self.outcome.send_modify(|outcome| {
             outcome.tries += 1;
             outcome.error = None;
             outcome.newest = Some(snapshot);
@@ -48,7 +66,7 @@ impl SnapshotBoard {
 
     /// Reports a snapshot that failed or was given up.
     pub fn failed(&self, why: String) {
-        self.0.send_modify(|outcome| {
+        self.outcome.send_modify(|outcome| {
             outcome.tries += 1;
             outcome.error = Some(why);
         });
@@ -57,17 +75,17 @@ impl SnapshotBoard {
     /// Wakes those who wait to order a snapshot. The last attempt was reported before the node knew of its
     /// end, and until then no other could begin.
     pub fn next_may_begin(&self) {
-        self.0.send_modify(|_| {});
+        self.outcome.send_modify(|_| {});
     }
 
     /// The present state.
     pub fn outcome(&self) -> Outcome {
-        self.0.borrow().clone()
+        self.outcome.borrow().clone()
     }
 
     /// Subscribes to every change.
     pub fn subscribe(&self) -> watch::Receiver<Outcome> {
-        self.0.subscribe()
+        self.outcome.subscribe()
     }
 }
 

@@ -118,9 +118,8 @@ fn snapshot(shared: &Shared, info: SnapshotInfo) -> bool {
 fn write(shared: &Shared, info: SnapshotInfo) -> Result<Ended, DiskError> {
     // While this lock is held, the history is not rewritten.
     let _writing = shared.snapshot_lock.lock();
-    let mut writer = shared
-        .store
-        .snapshot(info.zxid, options::compression(&shared.config))?;
+    let (board, compression) = (&shared.snapshots, options::compression(&shared.config));
+    let mut writer = board.at_disk(|| shared.store.snapshot(info.zxid, compression))?;
     shared.node.snapshot_readable();
     let mut pace = Pace::default();
     let mut rest = REST;
@@ -128,7 +127,7 @@ fn write(shared: &Shared, info: SnapshotInfo) -> Result<Ended, DiskError> {
     let mut backlog = VecDeque::new();
     loop {
         let Some(more) = slice(&shared.tree, &mut backlog, &mut bytes, rest) else {
-            return writer.abort().map(|()| Ended::GivenUp);
+            return board.at_disk(|| writer.abort()).map(|()| Ended::GivenUp);
         };
         if bytes.len() >= PIECE || !more {
             if more && shared.node.is_snapshot_superseded() {
@@ -142,9 +141,9 @@ fn write(shared: &Shared, info: SnapshotInfo) -> Result<Ended, DiskError> {
                 pace.hurry();
                 writer.hurry();
             }
-            if let Err(error) = pace.piece(|| writer.write(&bytes)) {
+            if let Err(error) = pace.piece(|| board.at_disk(|| writer.write(&bytes))) {
                 // Best effort: the next start removes it, too.
-                let _ = writer.abort();
+                let _ = board.at_disk(|| writer.abort());
                 if error.is_full() {
                     shared.store.disk().free_removed();
                 }
@@ -154,7 +153,9 @@ fn write(shared: &Shared, info: SnapshotInfo) -> Result<Ended, DiskError> {
         }
         if !more {
             let trailers = options::trailers(&shared.config.storage, info.zxid, info.digest);
-            return writer.finish(trailers).map(Ended::Written);
+            return board
+                .at_disk(|| writer.finish(trailers))
+                .map(Ended::Written);
         }
         if shared.is_stopping() {
             return give_up(shared, writer).map(|()| Ended::GivenUp);
@@ -197,5 +198,5 @@ fn then_rest<G, R>(mut guard: G, rest: u32, work: impl FnOnce(&mut G) -> R) -> R
 
 fn give_up(shared: &Shared, writer: SnapshotWriter) -> Result<(), DiskError> {
     shared.tree.write().abandon_snapshot();
-    writer.abort()
+    shared.snapshots.at_disk(|| writer.abort())
 }

@@ -1,11 +1,12 @@
 //! A leader whose own disk does not keep up.
 //!
-//! Followers can commit without that disk. So the leader stays until too much waits in memory, or other voters wait for the disk. It then
+//! Followers can commit without that disk. So the leader stays until too much waits in memory, or other members wait for the disk. It then
 //! takes no part in elections until everything is written.
 
 use super::progress::{Progress, Stage};
 use super::{Leader, Phase};
 use crate::common::{Common, RoleEnded};
+use crate::learner::who_heals;
 use crate::time::Time;
 use alloc::format;
 use core::time::Duration;
@@ -20,13 +21,7 @@ impl Leader {
         if !common.history.is_pinned_beyond(common.most_kept) {
             return;
         }
-        let waits = |it: &Progress| {
-            matches!(
-                it.stage,
-                Stage::WaitsForLog { .. } | Stage::WaitsForSnapshot { .. }
-            )
-        };
-        while let Some((&link, _)) = self.links.iter().find(|(_, it)| waits(it)) {
+        while let Some((&link, _)) = self.links.iter().find(|(_, it)| it.waits_for_files()) {
             let why = format!(
                 "{} MiB were written while it waited for this server's files; check the disks of dataDir and dataLogDir here",
                 common.most_kept >> 20
@@ -41,25 +36,19 @@ impl Leader {
         self.unwritten.check(common)
     }
 
-    /// Ends the role if voters wait for a disk that stands still, and can do without this server.
+    /// Ends the role if members wait for a disk that stands still, and the voters can do without this server.
     pub(super) fn check_stall(&mut self, common: &Common, now: Time) -> Result<(), RoleEnded> {
         let lasted = self.stall.look(common, now);
-        let is_voter = |it: &Progress| it.server.is_some_and(|id| common.is_voter(id));
-        let joins = |it: &Progress| is_voter(it) && it.stage < Stage::Synchronised;
-        let has_all = |it: &Progress| {
-            is_voter(it) && !joins(it) && it.acked.max(it.synced_to) >= common.history.committed()
+        let joins = |it: &Progress| match is_voter(common, it) {
+            true => it.stage < Stage::Synchronised,
+            false => it.waits_for_files(),
         };
         // Any other leader takes at least the next epoch. A later one that is promised in vain could keep this server out.
         // Later attempts also get the usual time because all disks may be slow.
         let is_first_attempt = common.epochs.current.next() == Some(self.epoch);
         let is_awaited = match self.phase {
             Phase::Promising => lasted >= FIRST_WRITE && is_first_attempt,
-            Phase::Broadcast => {
-                lasted >= common.timing.sync
-                    && self.links.values().any(joins)
-                    && self.links.values().any(has_all)
-            }
-            _ => false,
+            _ => lasted >= common.timing.sync && self.holds_up(common, joins),
         };
         let is_other = |server: ServerId| server != common.me && self.is_linked(server);
         if !is_awaited || !common.members.is_quorum(is_other) {
@@ -71,4 +60,46 @@ impl Leader {
             lasted.as_millis()
         )))
     }
+
+    /// Does the same for the disk of the snapshots, which may not be that of the log. Writes still go on then,
+    /// so the next quorum must not depend on a server that has yet to join.
+    pub(super) fn check_snapshot_stall(
+        &self,
+        common: &mut Common,
+        now: Time,
+    ) -> Result<(), RoleEnded> {
+        let limit = common.timing.sync;
+        let is_awaited = common.snapshot_stall.exceeds(limit)
+            && self.holds_up(common, |it| it.lacks_snapshot(now, limit));
+        let follows = |server| self.learners().any(|(_, it, _)| it == server);
+        if !is_awaited || !common.members.is_quorum(follows) {
+            return Ok(());
+        }
+        common.snapshot_stall.make_way();
+        Err(RoleEnded(format!(
+            "this server's disk has finished no write of a snapshot for {} ms, and another server needs one; \
+             check the disk of dataDir",
+            common.snapshot_stall.lasted.as_millis()
+        )))
+    }
+
+    /// Whether a member `waits` for this established leader, and could get all data from another voter.
+    fn holds_up(&self, common: &Common, waits: impl Fn(&Progress) -> bool) -> bool {
+        let is_member = |id| common.members.names(who_heals(id).unwrap_or(id));
+        let has_all = |it: &Progress| {
+            is_voter(common, it)
+                && it.stage >= Stage::Synchronised
+                && it.acked.max(it.synced_to) >= common.history.committed()
+        };
+        self.is_established()
+            && self
+                .links
+                .values()
+                .any(|it| it.server.is_some_and(is_member) && waits(it))
+            && self.links.values().any(has_all)
+    }
+}
+
+fn is_voter(common: &Common, learner: &Progress) -> bool {
+    learner.server.is_some_and(|id| common.is_voter(id))
 }

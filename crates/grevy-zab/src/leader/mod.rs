@@ -315,6 +315,7 @@ impl Leader {
     /// Notes that data flows between this leader and a learner, whose answers may wait behind that data.
     pub fn link_flows(&mut self, common: &Common, now: Time, link: LinkId) {
         if let Some(progress) = self.links.get_mut(&link) {
+            progress.advanced = Some(now);
             progress.keep_alive(now, common.silence());
             progress.excuse_while_needed(common.history.committed(), now);
         }
@@ -598,6 +599,7 @@ impl Leader {
         self.next_ping = now + common.ping_interval();
         if self.mode == Mode::Leads {
             self.check_stall(common, now)?;
+            self.check_snapshot_stall(common, now)?;
             self.check_locked_out(common)?;
         }
         self.ping(common);

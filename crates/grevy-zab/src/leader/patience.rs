@@ -5,7 +5,7 @@
 //! ends a transfer that stands still.
 //!
 //! `initLimit` may be hours, so only transfers get that long. A leader gives up sooner if it sends
-//! its history to too few voters, or if other voters could take the place of a silent one.
+//! its history to too few voters, if too few answer, or if other voters could take the place of a silent one.
 
 use super::progress::{Progress, Stage};
 use super::{Leader, Phase};
@@ -50,7 +50,7 @@ impl Leader {
             )));
         }
         let limit = common.timing.init.as_millis();
-        if !self.lacks_only_transfers(common) || self.stood_still(common, now) {
+        if !self.lacks_only_transfers(common, now) || self.stood_still(common, now) {
             return Err(RoleEnded(format!(
                 "no quorum accepted this server as leader within {limit} ms (initLimit)"
             )));
@@ -82,7 +82,10 @@ impl Leader {
     /// Ends the role if the transfers of the history lead to no quorum. Later attempts get more time, and finally `initLimit`.
     fn check_transfers(&mut self, common: &Common, now: Time) -> Result<(), RoleEnded> {
         let limit = common.agreement();
-        let Some(why) = self.doubt(common).filter(|_| limit < common.timing.init) else {
+        let Some(why) = self
+            .doubt(common, now)
+            .filter(|_| limit < common.timing.init)
+        else {
             self.waits.doubted_since = None;
             return Ok(());
         };
@@ -96,7 +99,7 @@ impl Leader {
     }
 
     /// Returns a reason why another election may lead to a quorum sooner than the transfers under way.
-    fn doubt(&self, common: &Common) -> Option<&'static str> {
+    fn doubt(&self, common: &Common, now: Time) -> Option<&'static str> {
         let completes = |more: &dyn Fn(ServerId) -> bool| {
             let counts = |server| self.support.contains(&server) || more(server);
             common.members.is_quorum(counts)
@@ -107,6 +110,10 @@ impl Leader {
         let learner = |server| self.links.values().find(|it| it.server == Some(server));
         if !completes(&|server| learner(server).is_some_and(Progress::gets_transactions)) {
             return Some("it could be sent to too few servers");
+        }
+        // Pings may still reach learners whose answers are lost, and these would wait as long as this server does.
+        if !completes(&|server| learner(server).is_some_and(|it| !it.is_mute(now))) {
+            return Some("the answers of the servers that need it were overdue");
         }
         // A learner that is sent the history may be frozen. A late voter joins only a leader whose followers answer.
         let waits = |server| match learner(server) {
@@ -132,13 +139,14 @@ impl Leader {
         now > self.next_ping + common.silence()
     }
 
-    /// Whether the quorum is incomplete, and learners that are sent much data will complete it.
-    fn lacks_only_transfers(&self, common: &Common) -> bool {
+    /// Whether the quorum is incomplete, and learners that are sent or load much data will complete it.
+    fn lacks_only_transfers(&self, common: &Common, now: Time) -> bool {
         let supports = |server: ServerId| self.support.contains(&server);
         let gets_much = |server: ServerId| {
             self.links
                 .values()
-                .any(|learner| learner.server == Some(server) && learner.gets_much())
+                .filter(|learner| learner.server == Some(server))
+                .any(|learner| learner.gets_much() || learner.loads(now, common.agreement()))
         };
         let members = &common.members;
         self.phase == Phase::Synchronisation
@@ -180,6 +188,18 @@ mod tests {
     fn with_one_learner(last_zxid: Zxid) -> Peer {
         let mut peer = elected(at(1, 3), at(1, 7));
         introduce(&mut peer, Time(0), LINK, 1);
+        with_promise(peer, last_zxid)
+    }
+
+    /// Returns a leader whose only learner is a Grevy server that lacks two transactions.
+    fn with_grevy_learner(init_seconds: u64) -> Peer {
+        let mut peer = elected(at(1, 3), at(1, 7));
+        peer.common.timing.init = Duration::from_secs(init_seconds);
+        introduce_grevy(&mut peer, Time(0), LINK, 1, 1);
+        with_promise(peer, at(1, 5))
+    }
+
+    fn with_promise(mut peer: Peer, last_zxid: Zxid) -> Peer {
         save(&mut peer);
         let accepted = Packet::AckEpoch {
             last_zxid,
@@ -233,6 +253,8 @@ mod tests {
     fn a_silent_joiner_does_not_keep_a_leader_without_followers_in_office() {
         let (mut peer, joiner) = (with_one_learner(at(1, 7)), LinkId(3));
         peer.common.timing.init = Duration::from_secs(3600);
+        // The extra time after failed attempts ends with the first success.
+        peer.common.overdue = 5;
         peer.handle_packet(Time(0), LINK, Packet::Ack(at(2, 0)));
         introduce(&mut peer, Time(0), joiner, 3);
         let accepted = Packet::AckEpoch {
@@ -339,6 +361,23 @@ mod tests {
             peer.link_count() < 2
         });
         assert_eq!((dropped, peer.leads()), (Some(65), true));
+    }
+
+    #[test]
+    fn a_leader_that_hears_no_answer_to_a_few_transactions_gives_up_before_the_init_limit() {
+        assert_eq!(gives_up(&mut with_grevy_learner(3600), 1..=35), Some(21));
+    }
+
+    #[test]
+    fn a_leader_waits_for_a_needed_learner_as_long_as_its_load_advances() {
+        for init_seconds in [10, 3600] {
+            let mut peer = with_grevy_learner(init_seconds);
+            for number in 1..=35 {
+                peer.link_flows(second(number), LINK);
+                assert_eq!(gives_up(&mut peer, number..=number), None);
+            }
+            assert_eq!(gives_up(&mut peer, 36..=99), Some(49));
+        }
     }
 
     #[test]

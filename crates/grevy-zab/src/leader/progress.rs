@@ -71,6 +71,8 @@ pub(crate) struct Progress {
     pub deadline: Time,
     /// The time at which it connected.
     pub came: Time,
+    /// The last sign that a long transfer or the learner's load advances.
+    pub advanced: Option<Time>,
     /// A transaction that it has not acknowledged, and the start of the time limit for that.
     oldest: Option<(Zxid, Time)>,
     /// Time that the next acknowledgement may take, if that is above `syncLimit`. Proposals gather behind a snapshot. A
@@ -102,6 +104,7 @@ impl Progress {
             missed_bytes: 0,
             deadline: now + grace,
             came: now,
+            advanced: None,
             oldest: None,
             lag: Some(Duration::ZERO),
             pings: VecDeque::new(),
@@ -216,6 +219,32 @@ impl Progress {
     pub fn gets_much(&self) -> bool {
         self.transfer
             .is_some_and(|kind| kind == Transfer::Snapshot || self.missed_bytes >= MUCH)
+    }
+
+    /// Whether the learner has told of loading its state within the last `silence`.
+    pub fn loads(&self, now: Time, silence: Duration) -> bool {
+        self.stage == Stage::Synchronising && self.advanced.is_some_and(|at| now - at < silence)
+    }
+
+    /// Whether a Grevy learner has been silent for too long about a few transactions. A Java learner may be writing a snapshot.
+    pub fn is_mute(&self, now: Time) -> bool {
+        self.acknowledges && !self.gets_much() && now > self.deadline
+    }
+
+    /// Whether the learner waits for a snapshot to begin, or for transactions from the log's files.
+    pub fn waits_for_files(&self) -> bool {
+        matches!(
+            self.stage,
+            Stage::WaitsForLog { .. } | Stage::WaitsForSnapshot { .. }
+        )
+    }
+
+    /// Whether the learner needs a snapshot that has not begun, or has not advanced for `limit`.
+    pub fn lacks_snapshot(&self, now: Time, limit: Duration) -> bool {
+        // A Java learner is also silent while it loads a snapshot that has arrived.
+        let is_stuck = self.acknowledges && now - self.advanced.unwrap_or(self.came) >= limit;
+        matches!(self.stage, Stage::WaitsForSnapshot { .. })
+            || self.transfer == Some(Transfer::Snapshot) && is_stuck
     }
 
     /// Returns a proposal whose acknowledgement takes too long. `limit` is `syncLimit`.

@@ -8,6 +8,7 @@ use crate::past::Written;
 use crate::surplus::Surplus;
 use crate::time::Time;
 use alloc::vec::Vec;
+use core::time::Duration;
 use grevy_proto::Zxid;
 use grevy_proto::quorum::{Packet, UNASKED};
 
@@ -33,6 +34,11 @@ impl Peer {
             learner.shrink(&mut surplus);
         }
         surplus
+    }
+
+    /// Reports for how long a snapshot has waited for one operation of its disk. Zero: the disk works again.
+    pub fn snapshot_stalled(&mut self, lasted: Duration) {
+        self.common.snapshot_stall.lasted = lasted;
     }
 
     /// Whether the storage is cutting or replacing the history. The state must not be read meanwhile.

@@ -38,6 +38,11 @@ impl Cluster {
         });
     }
 
+    /// Tells the server for how long its snapshot has waited for the disk.
+    pub fn report_snapshot_stall(&mut self, at: usize, lasted: Duration) {
+        self.call(at, |node, _, _, _| node.snapshot_stalled(lasted));
+    }
+
     /// Whether the server may end, and everything is on its disk and sent.
     pub fn is_stopped(&self, at: usize) -> bool {
         let run = self.servers[at].run.as_ref().unwrap();

@@ -158,7 +158,7 @@ pub const GAUGES: &[Row<Seen>] = &[
     ),
     gauge(
         "disk_stalled_ms",
-        "Time for which the disk has finished no write of the log or the epochs, in ms.",
+        "Time for which the disk has finished no write of the log, the epochs or a snapshot, in ms.",
         |s| Value::integer(s.disk_stalled_ms),
     ),
 ];
