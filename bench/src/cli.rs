@@ -108,7 +108,7 @@ struct Options {
     /// Millions of znodes in the `million` rows.
     #[arg(long, default_value_t = 1)]
     millions: u64,
-    /// Number of sessions in `idle-sessions`.
+    /// Number of sessions in `idle-sessions` and `fleet`.
     #[arg(long, default_value_t = 10_000)]
     sessions: usize,
     /// Number of watchers in `watchers`.
@@ -233,7 +233,7 @@ fn measure(options: &Options, rows: &Rows, mut kinds: Vec<Kind>) -> Result<ExitC
     let started = Instant::now();
     let files = limits::raise_open_files();
     let needed = options.sessions.max(options.watchers) as u64 + 200;
-    if files < needed && rows.has(&["idle-sessions", "watchers"]) {
+    if files < needed && rows.has(&["idle-sessions", "watchers", "fleet", "ens-fleet"]) {
         eprintln!(
             "warning: the limit of open files is {files}, but {needed} are needed; raise \
                    `ulimit -n`"

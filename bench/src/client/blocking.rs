@@ -29,7 +29,11 @@ impl Client {
             out: Vec::new(),
             frame: Vec::new(),
         };
-        wire::connect(&mut client.out, super::SESSION_TIMEOUT_MS);
+        wire::connect(
+            &mut client.out,
+            super::SESSION_TIMEOUT_MS,
+            wire::Session::NEW,
+        );
         client.send()?;
         client.receive()?;
         if wire::granted_timeout(&client.frame)? <= 0 {

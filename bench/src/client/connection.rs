@@ -1,6 +1,7 @@
 //! A non-blocking connection with any number of requests in flight.
 
-use super::{tls, wire};
+use super::tls;
+use super::wire::{self, Session};
 use crate::clock;
 use crate::failure::{Failure, Result};
 use rustix::net::{AddressFamily, SocketFlags, SocketType};
@@ -58,13 +59,14 @@ pub struct Connection {
     partial: Vec<u8>,
     pending: VecDeque<Pending>,
     next_xid: i32,
+    session: Session,
     /// True if epoll reports when the socket can be written. Used by the pool.
     pub(super) watches_room: bool,
 }
 
 impl Connection {
     /// Starts to connect and queues the handshake.
-    pub fn start(server: SocketAddr) -> Result<Connection> {
+    pub fn start(server: SocketAddr, session: Session) -> Result<Connection> {
         let family = if server.is_ipv4() {
             AddressFamily::INET
         } else {
@@ -86,9 +88,10 @@ impl Connection {
             partial: Vec::new(),
             pending: VecDeque::new(),
             next_xid: 1,
+            session,
             watches_room: true,
         };
-        wire::connect(&mut connection.out, super::SESSION_TIMEOUT_MS);
+        wire::connect(&mut connection.out, super::SESSION_TIMEOUT_MS, session);
         connection.expect(Operation::Connect, clock::now());
         Ok(connection)
     }
@@ -125,6 +128,15 @@ impl Connection {
     pub fn create(&mut self, operation: Operation, path: &[u8], data: &[u8], start: u64) {
         let xid = self.expect(operation, start);
         wire::create(&mut self.out, xid, path, data);
+    }
+
+    /// Creates an empty ephemeral znode.
+    pub fn create_ephemeral(&mut self, path: &[u8]) {
+        let xid = self.expect(Operation::Create, clock::now());
+        wire::frame(&mut self.out, |out| {
+            wire::header(out, xid, wire::op::CREATE);
+            wire::create_record(out, path, b"", true);
+        });
     }
 
     /// Reads data of any length.
@@ -216,6 +228,10 @@ impl Connection {
         Ok(())
     }
 
+    pub fn session(&self) -> Session {
+        self.session
+    }
+
     pub fn socket(&self) -> &TcpStream {
         &self.socket
     }
@@ -242,8 +258,9 @@ impl Connection {
             .is_some_and(|pending| pending.operation == Operation::Connect)
         {
             if wire::granted_timeout(frame)? <= 0 {
-                return Err(Failure::new("the server refused a new session"));
+                return Err(Failure::new("the server refused a session"));
             }
+            self.session = Session::granted(frame).unwrap_or(Session::NEW);
             return Ok(self.pending.pop_front());
         }
         let reply = wire::Reply::decode(frame)?;

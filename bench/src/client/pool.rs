@@ -1,6 +1,7 @@
 //! Drives many connections with one epoll instance on one thread.
 
 use super::connection::{Connection, Operation, Pending};
+use super::wire::Session;
 use crate::clock::{self, MILLISECOND, SECOND};
 use crate::failure::{Failure, Result};
 use rustix::event::Timespec;
@@ -39,7 +40,30 @@ pub struct Opened {
     pub missing: usize,
 }
 
+impl Opened {
+    /// Returns the pool if no session is missing.
+    pub fn whole(self) -> Result<Pool> {
+        let seconds = self.elapsed / SECOND;
+        match self.missing {
+            0 => Ok(self.pool),
+            missing => Err(Failure::new(format!(
+                "{missing} sessions did not open in {seconds} s"
+            ))),
+        }
+    }
+}
+
 impl Pool {
+    pub(super) fn empty() -> Result<Pool> {
+        Ok(Pool {
+            connections: Vec::new(),
+            epoll: epoll::create(epoll::CreateFlags::CLOEXEC)?,
+            events: Vec::with_capacity(1024),
+            scratch: vec![0; SCRATCH_BYTES],
+            blocking: false,
+        })
+    }
+
     /// Opens `count` sessions within `patience`, with at most `window` handshakes at a time.
     pub fn open(
         server: SocketAddr,
@@ -47,15 +71,19 @@ impl Pool {
         window: usize,
         patience: Duration,
     ) -> Result<Opened> {
+        Pool::open_each(server, &vec![Session::NEW; count], window, patience)
+    }
+
+    /// Like [`Pool::open`], for sessions that may exist already.
+    pub(super) fn open_each(
+        server: SocketAddr,
+        sessions: &[Session],
+        window: usize,
+        patience: Duration,
+    ) -> Result<Opened> {
         let start = clock::now();
         let deadline = start + patience.as_nanos() as u64;
-        let mut pool = Pool {
-            connections: Vec::with_capacity(count),
-            epoll: epoll::create(epoll::CreateFlags::CLOEXEC)?,
-            events: Vec::with_capacity(1024),
-            scratch: vec![0; SCRATCH_BYTES],
-            blocking: false,
-        };
+        let (mut pool, count) = (Pool::empty()?, sessions.len());
         let (mut open, mut retries) = (0, 0);
         let mut again: VecDeque<(u64, usize)> = VecDeque::new();
         let mut ready = Vec::new();
@@ -63,7 +91,7 @@ impl Pool {
         while open < count {
             let handshakes = pool.connections.len() - open - again.len();
             for _ in handshakes..window.min(count - pool.connections.len() + handshakes) {
-                let connection = Connection::start(server)?;
+                let connection = Connection::start(server, sessions[pool.connections.len()])?;
                 pool.register(&connection, pool.connections.len())?;
                 pool.connections.push(connection);
             }
@@ -80,7 +108,7 @@ impl Pool {
                     break;
                 }
                 again.pop_front();
-                let connection = Connection::start(server)?;
+                let connection = Connection::start(server, sessions[index])?;
                 pool.register(&connection, index)?;
                 pool.connections[index] = connection;
             }
@@ -248,7 +276,8 @@ impl Pool {
         )?)
     }
 
-    fn forget(&self, index: usize) {
+    /// Stops waiting for a connection.
+    pub(super) fn forget(&self, index: usize) {
         // Fails only for a socket that epoll has already removed.
         let _ = epoll::delete(&self.epoll, self.connections[index].socket());
     }

@@ -1,6 +1,7 @@
 //! Measures when a starting server answers its first read.
 
 use super::connection::{Connection, Operation};
+use super::wire::Session;
 use crate::clock::{self, MILLISECOND};
 use crate::failure::{Failure, Result};
 use std::net::SocketAddr;
@@ -35,7 +36,7 @@ pub fn first_read(
         }
         if attempts.is_empty() || (now - latest > ALONE && attempts.len() < MOST_ATTEMPTS) {
             check()?;
-            attempts.push(Connection::start(server)?);
+            attempts.push(Connection::start(server, Session::NEW)?);
             latest = now;
         }
         let mut answered = None;

@@ -143,14 +143,32 @@ pub fn granted_timeout(frame: &[u8]) -> Result<i32, WireError> {
     })
 }
 
-/// Requests a new session. `timeout` is in milliseconds.
-pub fn connect(out: &mut Vec<u8>, timeout: i32) {
+/// The id and the password of a session, as in a connect request and its response.
+#[derive(Clone, Copy)]
+pub struct Session([u8; 28]);
+
+impl Session {
+    /// Asks for a new session.
+    pub const NEW: Self = {
+        let mut bytes = [0; 28];
+        // The length of the password.
+        bytes[11] = 16;
+        Self(bytes)
+    };
+
+    /// Returns the session in a connect response.
+    pub fn granted(frame: &[u8]) -> Option<Self> {
+        frame.get(8..)?.first_chunk().copied().map(Self)
+    }
+}
+
+/// Opens or resumes a session. `timeout` is in milliseconds.
+pub fn connect(out: &mut Vec<u8>, timeout: i32, session: Session) {
     frame(out, |out| {
         out.extend_from_slice(&0i32.to_be_bytes());
         out.extend_from_slice(&0i64.to_be_bytes());
         out.extend_from_slice(&timeout.to_be_bytes());
-        out.extend_from_slice(&0i64.to_be_bytes());
-        buffer(out, &[0; 16]);
+        out.extend_from_slice(&session.0);
         out.push(0);
     });
 }

@@ -1,7 +1,7 @@
 //! Names the znodes of the load: `/bench/d00012/n000012345`, with 1000 znodes per directory.
 
 use crate::client::{Client, Pool};
-use crate::failure::{Failure, Result};
+use crate::failure::Result;
 use std::time::Duration;
 
 /// Number of znodes in a directory.
@@ -47,13 +47,7 @@ pub fn make_directories(client: &mut Client, count: u64) -> Result<()> {
 
 /// Opens `count` sessions, a few at a time.
 pub fn open(server: std::net::SocketAddr, count: usize) -> Result<Pool> {
-    let opened = Pool::open(server, count, 16, PATIENCE)?;
-    match opened.missing {
-        0 => Ok(opened.pool),
-        missing => Err(Failure::new(format!(
-            "{missing} of {count} sessions did not open in {PATIENCE:?}"
-        ))),
-    }
+    Pool::open(server, count, 16, PATIENCE)?.whole()
 }
 
 /// Fills `into` with the decimal digits of `number`, with leading zeros.

@@ -1,11 +1,9 @@
 //! `beside` and `ens-beside`: measure gets and sets of ordinary clients beside clients that ask for much.
 
-use super::{Bench, ready};
+use super::{Bench, ordinary, ready};
 use crate::client::{Asker, Client, Crowd, LARGEST, Large, audience, further, prepare};
 use crate::clock::{self, SECOND};
 use crate::failure::Result;
-use crate::load::fixed::{self, Stream, histogram};
-use crate::load::{Mix, Work, closed, keys};
 use crate::report::Figure;
 use crate::server::{Ensemble, Kind, Target};
 use std::collections::BTreeSet;
@@ -16,11 +14,6 @@ use std::time::Duration;
 
 /// Number of addresses over which the neighbours are spread.
 const PLACES: usize = 3;
-/// Ordinary requests per second.
-const GETS: u64 = 1000;
-const SETS: u64 = 200;
-/// Number of znodes that ordinary clients read and write.
-const KEYS: u64 = 1000;
 /// Longest wait of a neighbour for an answer.
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -141,8 +134,7 @@ fn measure_all(
     for size in sizes.into_iter().chain([LARGEST]).collect::<BTreeSet<_>>() {
         prepare(&mut client, size)?;
     }
-    keys::make_directories(&mut client, KEYS)?;
-    closed::fill(&places.ordinary, KEYS)?;
+    ordinary::prepare(&places.ordinary)?;
     // The first measurement only warms the server up.
     let mut is_warm = false;
     for neighbour in [Neighbour::None; 2].into_iter().chain(chosen) {
@@ -165,14 +157,8 @@ fn measure_all(
 
 /// Measures ordinary clients beside `neighbours`. Returns the p99 of their gets and sets in ms.
 fn beside(bench: &Bench<'_>, places: &Places, neighbours: &[Neighbour]) -> Result<[f64; 2]> {
-    let stream = |mix, rate, connections| Stream {
-        work: Work::new(mix, KEYS, ""),
-        rate,
-        connections,
-    };
-    let streams = vec![stream(Mix::Get, GETS, 10), stream(Mix::Set, SETS, 5)];
     let stop = AtomicBool::new(false);
-    let ran = std::thread::scope(|scope| {
+    std::thread::scope(|scope| {
         let stop = &stop;
         let servers = places.neighbours.into_iter().cycle();
         let neighbours: Vec<_> = zip(neighbours, servers)
@@ -181,15 +167,13 @@ fn beside(bench: &Bench<'_>, places: &Places, neighbours: &[Neighbour]) -> Resul
             .collect();
         let warm = clock::now() + SECOND;
         let end = warm + bench.settings.measure.as_nanos() as u64;
-        let ran = fixed::run(&places.ordinary, streams, warm, |now| now > end);
+        let waits = ordinary::waits(&places.ordinary, 0.99, warm, |now| now > end);
         stop.store(true, Ordering::Relaxed);
         for neighbour in neighbours {
             if let Ok(result) = neighbour.join() {
                 result?;
             }
         }
-        ran
-    })?;
-    let p99 = |samples| histogram(samples).quantile(0.99).unwrap_or_default() as f64 / 1e6;
-    Ok([p99(&ran.samples[0]), p99(&ran.samples[1])])
+        waits
+    })
 }

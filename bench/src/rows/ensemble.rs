@@ -3,7 +3,7 @@
 mod join;
 mod loss;
 
-use super::{Bench, beside, throughput};
+use super::{Bench, beside, fleet, throughput};
 use crate::client::Client;
 use crate::clock::{self, SECOND};
 use crate::failure::{Failure, Result};
@@ -114,11 +114,12 @@ const FREEZE: &str = "ens-freeze";
 const JOIN: &str = "ens-join";
 const JOINING: &str = "ens-joining";
 const BESIDE: &str = "ens-beside";
+const FLEET: &str = "ens-fleet";
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The other rows, with descriptions.
-const OTHERS: [(&str, &str); 7] = [
+const OTHERS: [(&str, &str); 8] = [
     (RATE, "setData through a follower at a fixed rate"),
     (
         KILL,
@@ -143,6 +144,10 @@ const OTHERS: [(&str, &str); 7] = [
     (
         BESIDE,
         "gets and sets at a follower, while each server has a client that sends the largest requests",
+    ),
+    (
+        FLEET,
+        "the longest get and set at a follower whose 10,000 other clients all do the same",
     ),
 ];
 
@@ -215,6 +220,11 @@ pub fn run(bench: &mut Bench<'_>, names: &[&'static str], kinds: &[Kind]) {
         if has(BESIDE) {
             bench.attempt(BESIDE, kind, |bench| {
                 beside::measure_ensemble(bench, kind, BESIDE)
+            });
+        }
+        if has(FLEET) {
+            bench.attempt(FLEET, kind, |bench| {
+                fleet::measure_ensemble(bench, kind, FLEET)
             });
         }
     }

@@ -6,9 +6,11 @@ mod beside;
 mod clickhouse;
 mod disk;
 pub mod ensemble;
+mod fleet;
 mod floor;
 mod growth;
 mod million;
+mod ordinary;
 mod scrape;
 mod sessions;
 mod start;
@@ -52,6 +54,7 @@ enum RowWork {
     Sessions,
     Watchers,
     Beside,
+    Fleet,
     Growth,
     Statistics,
     Scrape,
@@ -125,7 +128,7 @@ const fn row(name: &'static str, about: &'static str, work: RowWork) -> Row {
 }
 
 /// All rows in the order of measuring and printing.
-pub const ALL: [Row; 33] = [
+pub const ALL: [Row; 34] = [
     throughput(
         "get-1x1",
         "getData, 1 connection, 1 in flight",
@@ -291,6 +294,11 @@ pub const ALL: [Row; 33] = [
         RowWork::Beside,
     ),
     row(
+        "fleet",
+        "the longest get and set while 10,000 other clients connect, write, leave or expire together",
+        RowWork::Fleet,
+    ),
+    row(
         "growth",
         "processor time of large requests, and the exponent with which the time grows with the size",
         RowWork::Growth,
@@ -403,6 +411,11 @@ impl Bench<'_> {
         for &kind in kinds {
             if has(RowWork::Beside) && kind != Kind::Echo {
                 self.attempt("beside", kind, |bench| beside::measure(bench, kind));
+            }
+        }
+        for &kind in kinds {
+            if has(RowWork::Fleet) && matches!(kind, Kind::Java | Kind::Grevy) {
+                self.attempt("fleet", kind, |bench| fleet::measure(bench, kind));
             }
         }
         for &kind in kinds {
