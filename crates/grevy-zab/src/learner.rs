@@ -257,8 +257,9 @@ impl Learner {
     }
 
     /// Starts or ends the time for which a Grevy leader may keep this server waiting while another voter needs it.
+    /// An observer at a follower has the same time, because it can try the other servers.
     pub fn note_wait(&mut self, common: &Common, now: Time) {
-        let waits = self.phase == Phase::Promised && self.is_needed;
+        let waits = self.phase == Phase::Promised && (self.is_needed || self.master.is_some());
         let is_kept = waits && common.may_be_grevy(self.dials());
         self.kept_since = is_kept.then(|| self.kept_since.unwrap_or(now));
     }

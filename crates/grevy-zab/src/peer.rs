@@ -328,7 +328,14 @@ impl Peer {
                     .gives_up_at(&self.common)
                     .is_some_and(|at| at <= now) =>
                 {
-                    let why = "the leader has not begun to send its history, and another voter looks for a leader";
+                    let why = match learner.dials() == learner.leader {
+                        true => {
+                            "the leader has not begun to send its history, and another voter looks for a leader"
+                        }
+                        false => {
+                            "the follower that serves this observer has not begun to send its history"
+                        }
+                    };
                     Err(RoleEnded(why.into()))
                 }
                 None => Ok(()),

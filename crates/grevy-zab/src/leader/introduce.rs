@@ -1,6 +1,7 @@
 //! Introduction of learners: whether they are let in, and what the operator is told. Source:
 //! `LearnerHandler.run`.
 
+use super::progress::Stage;
 use super::{Leader, Mode, Phase};
 use crate::common::{Common, RoleEnded};
 use crate::learner::who_heals;
@@ -199,9 +200,12 @@ impl Leader {
         let Some(earlier) = self.links.iter().find(|(_, p)| is_it(p)).map(|(id, _)| *id) else {
             return true;
         };
+        // A join that has fallen silent would keep its place for `initLimit`.
+        let is_stale = |it: &super::Progress| it.stage < Stage::Synchronised && it.is_mute(now);
         if self
             .introductions
             .comes_back(now, server, common.timing.init)
+            || self.links.get(&earlier).is_some_and(is_stale)
         {
             self.hang_up(common, earlier, "the server has connected again");
             return true;

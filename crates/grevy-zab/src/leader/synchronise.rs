@@ -60,7 +60,8 @@ impl Leader {
             common.warn(format!(
                 "server {} has transactions up to {last} that this leader does not have, and \
                  keeps them until others have accepted this leader; if this server has the data \
-                 of another ensemble, stop it and empty its data directory",
+                 of another ensemble, stop it and empty its data directory. Otherwise, if no \
+                 quorum forms, start another voter or restart this leader",
                 server.map_or(-1, |server| server.0)
             ));
             return;

@@ -425,3 +425,23 @@ fn the_memory_for_a_backlog_is_given_up_once_the_learner_serves() {
     );
     assert_eq!(peer.committed(), at(2, 70_000));
 }
+
+#[test]
+fn an_observer_leaves_a_follower_that_keeps_it_waiting() {
+    for (master, expected) in [(Some(ServerId(3)), Some(Time(7_500_000))), (None, None)] {
+        let mut peer = member(1, at(1, 3), at(1, 7));
+        let (common, kind) = (&mut peer.common, LearnerKind::Observer);
+        let mut learner = Learner::new(ServerId(2), master, (1, at(1, 7)), kind, false, common);
+        learner.link_dialled(common, LINK);
+        assert!(learner.promise(common, Epoch(1)).is_ok());
+        learner.note_wait(common, Time(0));
+        assert_eq!(learner.gives_up_at(common), expected);
+        assert!(
+            learner
+                .handle_packet(common, Packet::Snap(at(1, 9)))
+                .is_ok()
+        );
+        learner.note_wait(common, Time(0));
+        assert_eq!(learner.gives_up_at(common), None);
+    }
+}

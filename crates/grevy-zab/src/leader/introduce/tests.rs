@@ -1,5 +1,7 @@
 use crate::output::{LinkId, Output};
-use crate::testing::{at, elected, introduce, introduce_from, outputs, save, warnings};
+use crate::testing::{
+    at, elected, introduce, introduce_from, introduce_grevy, outputs, save, warnings,
+};
 use crate::time::Time;
 use core::time::Duration;
 use grevy_proto::Epoch;
@@ -99,5 +101,20 @@ fn the_next_epoch_is_one_that_all_members_can_follow() {
             _ => None,
         });
         assert_eq!(told, Some(expected), "{server} {accepted:?}");
+    }
+}
+
+#[test]
+fn a_silent_join_does_not_keep_its_server_out() {
+    let mut peer = crate::leader::synchronise::tests::established(0);
+    peer.common.timing.init = SECOND * 3600;
+    for link in 10..=13 {
+        introduce_grevy(&mut peer, Time(0), LinkId(link), 3, 1);
+    }
+    // A join may be silent for 12.5 s.
+    for (second, link, ended) in [(12, 14, 14), (13, 15, 13), (14, 16, 16)] {
+        outputs(&mut peer);
+        introduce_grevy(&mut peer, Time(0) + SECOND * second, LinkId(link), 3, 1);
+        assert_eq!(hung_up(&outputs(&mut peer)), Some(LinkId(ended)));
     }
 }
