@@ -492,7 +492,9 @@ impl Node {
             let before = Sizes::of(tree);
             let applied = watches.with(|table| {
                 let note = &mut |change: Change<'_>| note(change, table);
-                tree.apply_slice(header, txn, &mut progress, STEP, note)
+                // A single change with thousands of watchers fills a slice.
+                let is_full = &|| work.get() >= SLICE;
+                tree.apply_slice_until(header, txn, &mut progress, STEP, is_full, note)
             });
             if let Some(applied) = applied {
                 break applied;

@@ -97,26 +97,43 @@ impl Tree {
         most: usize,
         changes: &mut dyn FnMut(Change<'_>),
     ) -> Option<Applied> {
+        self.apply_slice_until(header, txn, progress, most, &|| false, changes)
+    }
+
+    /// Like [`Tree::apply_slice`]. Ends the slice early if `is_full` returns `true` after a part.
+    pub fn apply_slice_until(
+        &mut self,
+        header: &TxnHeader,
+        txn: &Txn<'_>,
+        progress: &mut Progress,
+        most: usize,
+        is_full: &dyn Fn() -> bool,
+        changes: &mut dyn FnMut(Change<'_>),
+    ) -> Option<Applied> {
         self.hindsight.begin(header.zxid);
         self.half_applied = true;
         let applied = match txn {
-            Txn::Multi(parts) => self.multi(header, parts, progress, most, changes),
+            Txn::Multi(parts) => self.multi(header, parts, progress, most, is_full, changes),
             Txn::CreateSession(timeout) => {
                 self.sessions.insert(header.session, *timeout);
                 Some(Applied::Done)
             }
             Txn::CloseSession(paths) => {
-                let rest = &paths.as_deref().unwrap_or_default()[progress.deleted..];
+                let listed = paths.as_deref().unwrap_or_default();
+                let rest = &listed[progress.deleted..];
                 let slice = &rest[..rest.len().min(most)];
                 self.warm(slice.iter().map(|path| path.as_bytes()));
                 for path in slice {
                     // Ignore paths that no longer exist.
                     progress.lacked_one |= self.delete(path, header.zxid, changes).is_err();
+                    progress.deleted += 1;
+                    if is_full() {
+                        break;
+                    }
                 }
-                progress.deleted += slice.len();
                 let most = most - slice.len();
-                let is_whole = slice.len() == rest.len()
-                    && self.delete_others(header, progress, most, changes);
+                let is_whole = progress.deleted == listed.len()
+                    && self.delete_others(header, progress, most, is_full, changes);
                 is_whole.then(|| {
                     self.sessions.remove(header.session);
                     Applied::Done
@@ -179,6 +196,7 @@ impl Tree {
         parts: &[Txn<'_>],
         progress: &mut Progress,
         mut most: usize,
+        mut is_full: &dyn Fn() -> bool,
         changes: Changes<'_>,
     ) -> Option<Applied> {
         let results = &mut progress.results;
@@ -188,6 +206,7 @@ impl Tree {
             }
             if parts.iter().any(|part| matches!(part, Txn::SetAcl(_))) {
                 most = usize::MAX;
+                is_full = &|| false;
             }
             results.reserve_exact(parts.len());
         }
@@ -200,8 +219,11 @@ impl Tree {
                 Ok(stat) => AppliedOp { error: 0, stat },
                 Err(error) => AppliedOp { error, stat: None },
             });
+            if is_full() {
+                break;
+            }
         }
-        let is_whole = slice.len() == rest.len();
+        let is_whole = results.len() == parts.len();
         is_whole.then(|| Applied::Multi(core::mem::take(results)))
     }
 
@@ -389,6 +411,7 @@ impl Tree {
         header: &TxnHeader,
         progress: &mut Progress,
         most: usize,
+        is_full: &dyn Fn() -> bool,
         changes: Changes<'_>,
     ) -> bool {
         let others = self.ephemeral_znodes(header.session, progress.next_other);
@@ -405,6 +428,9 @@ impl Tree {
         for (number, path) in &others {
             progress.next_other = number + 1;
             let _ = self.delete(path, header.zxid, changes);
+            if is_full() {
+                break;
+            }
         }
         let mut left = self.ephemeral_znodes(header.session, progress.next_other);
         left.next().is_none()

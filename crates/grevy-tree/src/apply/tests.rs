@@ -564,3 +564,40 @@ fn all_znodes_of_a_closed_session_are_deleted_in_slices() {
         assert_eq!(deleted, paths);
     }
 }
+
+#[test]
+fn a_full_slice_ends_after_each_part_unless_an_access_control_list_changes() {
+    let paths = ["/a", "/b", "/c"];
+    let deletes = paths.map(delete).to_vec();
+    let with_list = [vec![set_acl("/a", "other", 1)], deletes.clone()].concat();
+    for (txn, expected) in [
+        (Txn::Multi(deletes), &[2, 1, 0][..]),
+        (
+            Txn::CloseSession(Some(paths.map(Into::into).into())),
+            &[2, 1, 0],
+        ),
+        (Txn::CloseSession(None), &[2, 1, 0]),
+        (Txn::Multi(with_list), &[0]),
+    ] {
+        let mut tree = tree();
+        let mut all = vec![Txn::CreateSession(30_000)];
+        all.extend(paths.map(|path| create(path, EPHEMERAL)));
+        apply_all(&mut tree, &all);
+        let header = TxnHeader {
+            session: SessionId(5),
+            cxid: Xid(1),
+            zxid: Zxid(9),
+            time: 1009,
+            op: txn.op().wire(),
+        };
+        let mut progress = Progress::default();
+        for &left in expected {
+            let applied =
+                tree.apply_slice_until(&header, &txn, &mut progress, 100, &|| true, &mut |_| {});
+            assert_eq!(
+                (tree.ephemerals_count(), applied.is_some()),
+                (left, left == 0)
+            );
+        }
+    }
+}
