@@ -214,9 +214,9 @@ impl AclTable {
         self.known
     }
 
-    /// Ends the listing, however far it is.
-    pub(crate) fn end_listing(&mut self) {
-        self.listing = Listing::default();
+    /// Ends the listing, however far it is. Returns the lists that were kept for it.
+    pub(crate) fn end_listing(&mut self) -> impl Sized + use<> {
+        core::mem::take(&mut self.listing)
     }
 
     /// Returns the next numbers of the listing as snapshots have them, each with its list if that was known.

@@ -19,6 +19,8 @@ use grevy_proto::txn::Txn;
 const NOTES: usize = 1 << 16;
 /// Most bytes of noted lists, by default. Lists of deleted znodes would be gone without the notes.
 const LIST_BYTES: usize = 64 << 20;
+/// Most outdated notes that one change frees. Each may be the last user of its lists.
+const FREED_AT_ONCE: usize = 32;
 
 /// Notes about past changes of a [`Tree`](crate::Tree).
 pub struct Hindsight {
@@ -128,10 +130,12 @@ impl Hindsight {
         Some(note.at.0)
     }
 
-    /// Forgets everything up to `zxid`, because the log does not tell it right.
+    /// Forgets everything up to `zxid`, because the log does not tell it right. Further notes of that time
+    /// stay until new ones need their room.
     pub(crate) fn forget(&mut self, zxid: Zxid) {
         self.since = self.since.max(zxid);
-        while self.notes.front().is_some_and(|note| note.at.0 <= zxid) {
+        let outdated = self.notes.partition_point(|note| note.at.0 <= zxid);
+        for _ in 0..outdated.min(FREED_AT_ONCE) {
             self.drop_oldest();
         }
     }
@@ -211,5 +215,16 @@ mod tests {
         }
         assert_eq!(hindsight.notes.len(), 3);
         assert!(hindsight.reaches(Zxid(17)) && !hindsight.reaches(Zxid(16)));
+    }
+
+    #[test]
+    fn many_notes_are_forgotten_at_once_and_freed_bit_by_bit() {
+        let mut hindsight = Hindsight::new();
+        let closed = Arc::new(AccessList::new(NOBODY.to_vec(), 1));
+        hindsight.begin(Zxid(1));
+        (0..1000).for_each(|_| hindsight.note(Some(&closed), None));
+        hindsight.forget(Zxid(1));
+        assert!(!hindsight.reaches(Zxid(0)));
+        assert_eq!(hindsight.notes.len(), 1000 - FREED_AT_ONCE);
     }
 }

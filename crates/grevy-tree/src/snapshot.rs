@@ -128,8 +128,12 @@ impl Tree {
 
     /// Abandons the snapshot in progress.
     pub fn abandon_snapshot(&mut self) {
-        self.acls.end_listing();
-        self.snapshot = None;
+        self.take_abandoned_snapshot();
+    }
+
+    /// Like [`Tree::abandon_snapshot`]. Returns everything that was saved for the snapshot, because dropping that can take long.
+    pub fn take_abandoned_snapshot(&mut self) -> impl Sized + use<> {
+        (self.acls.end_listing(), self.snapshot.take())
     }
 }
 

@@ -68,10 +68,16 @@ impl Shared {
         recovery::free(self.tree.replace(tree));
     }
 
+    /// Makes the tree forget a snapshot. Frees the saved znodes and lists while others may use the tree.
+    pub(super) fn abandon_snapshot(&self) {
+        let saved = self.tree.write().take_abandoned_snapshot();
+        drop(saved);
+    }
+
     /// Gives up a snapshot that is being written, and keeps others from starting until the guard is
     /// dropped.
     pub fn stop_snapshot(&self) -> MutexGuard<'_, ()> {
-        self.tree.write().abandon_snapshot();
+        self.abandon_snapshot();
         self.snapshot_lock.lock()
     }
 

@@ -109,7 +109,7 @@ fn snapshot(shared: &Shared, info: SnapshotInfo) -> bool {
             shared.snapshots.failed(error.to_string());
             // The log and the server go on; the next snapshot comes at its usual time.
             error!("cannot write a snapshot: {error}; older snapshots and the log are complete");
-            shared.tree.write().abandon_snapshot();
+            shared.abandon_snapshot();
         }
     }
     written
@@ -197,6 +197,6 @@ fn then_rest<G, R>(mut guard: G, rest: u32, work: impl FnOnce(&mut G) -> R) -> R
 }
 
 fn give_up(shared: &Shared, writer: SnapshotWriter) -> Result<(), DiskError> {
-    shared.tree.write().abandon_snapshot();
+    shared.abandon_snapshot();
     shared.snapshots.at_disk(|| writer.abort())
 }
