@@ -17,9 +17,13 @@ use grevy_tree::Tree;
 
 /// Number of ephemeral znodes from which on a session is large.
 const LARGE: usize = 100;
-/// Expired sessions and their ephemeral znodes are ended in one call until there are this many. The
-/// next call follows at once, but others have their turn in between.
-pub(crate) const AT_ONCE: usize = if cfg!(debug_assertions) { 4 } else { 512 };
+/// Expired sessions and their ephemeral znodes are ended in one call until there are this many. Others
+/// have their turn before the next call.
+pub(crate) const AT_ONCE: usize = if cfg!(debug_assertions) { 4 } else { 256 };
+/// Number of sessions in one call from which on the next call waits. Two are enough if they fill the call.
+const MANY_SESSIONS: usize = 32;
+/// That wait for each session. Its server needs about as long to apply the end and to close the connection.
+const SESSION_REST: Duration = Duration::from_micros(50);
 /// Number of ephemeral znodes in one call from which on the next call waits.
 const MANY_ZNODES: usize = 2_000;
 /// That wait for each znode. Deciding and applying its deletion take about half as long.
@@ -49,7 +53,7 @@ pub(crate) struct Expiry {
 #[derive(Debug, Default, Clone, Copy)]
 struct Rest {
     until: Time,
-    /// The last transaction of that work.
+    /// The last transaction of that work, if the work was long.
     behind: Zxid,
 }
 
@@ -60,6 +64,8 @@ struct Batch {
     ended: usize,
     /// Watch events.
     told: usize,
+    /// Sessions that are less than a tick late.
+    timely: usize,
 }
 
 impl Batch {
@@ -67,13 +73,20 @@ impl Batch {
         self.ended >= AT_ONCE || self.told >= MANY_EVENTS
     }
 
+    /// Whether the znodes or the events are as much work as a long write.
+    fn is_long(&self) -> bool {
+        self.ended >= MANY_ZNODES || self.told >= SOME_EVENTS
+    }
+
     /// The time until the next call, if that must wait.
     fn rest(&self) -> Option<Duration> {
         let times = |rest: Duration, count: usize| {
             rest.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX))
         };
-        let is_much = self.ended >= MANY_ZNODES || self.told >= SOME_EVENTS;
-        is_much.then(|| times(REST, self.ended) + times(EVENT_REST, self.told))
+        let for_work = || times(REST, self.ended) + times(EVENT_REST, self.told);
+        let are_many = self.timely >= MANY_SESSIONS || self.timely > 1 && self.is_full();
+        let for_sessions = are_many.then(|| times(SESSION_REST, self.timely));
+        self.is_long().then(for_work).max(for_sessions)
     }
 }
 
@@ -170,13 +183,14 @@ impl Node {
         events: impl Fn(SessionId) -> usize,
         mut next: impl FnMut(&mut Self) -> Option<SessionId>,
     ) -> Rest {
-        // Events delay the end of a session by a tick at most.
+        // Events and other sessions delay the end of a session by a tick at most.
         let is_late = oldest.is_some_and(|deadline| now.time > deadline + self.config.tick);
         let mut batch = Batch::default();
         while !batch.is_full()
             && let Some(session) = next(self)
         {
             batch.ended += 1 + effort::ephemerals_of(session, tree);
+            batch.timely += usize::from(!is_late);
             batch.told += if is_late { 0 } else { events(session) };
             self.outputs.push_back(Output::Expired(session));
             clients.expired(
@@ -190,7 +204,11 @@ impl Node {
         }
         batch.rest().map_or_else(Rest::default, |rest| Rest {
             until: now.time + rest.min(self.config.tick / 2),
-            behind: self.queued,
+            behind: if batch.is_long() {
+                self.queued
+            } else {
+                Zxid::ZERO
+            },
         })
     }
 }

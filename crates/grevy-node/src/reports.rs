@@ -68,7 +68,7 @@ impl Node {
             return unanswered.pings.push(zxid);
         }
         let Some(search) = self.search_if_rested(now) else {
-            return self.send_answer(now, clients, zxid, None);
+            return self.send_answers(now, clients, &[zxid], None);
         };
         self.expect_ping(now.time);
         let pings = Vec::from([zxid]);
@@ -81,7 +81,7 @@ impl Node {
         self.redo_outdated_search(now, clients);
         let is_done = |it: &mut Unanswered| !it.search.advance(now.time, &self.clock, clients);
         if let Some(Unanswered { pings, search }) = self.unanswered.take_if(is_done) {
-            self.send_answers(now, clients, pings, search);
+            self.send_answers(now, clients, &pings, Some(search));
         }
     }
 
@@ -91,34 +91,31 @@ impl Node {
         let is_outdated =
             |it: &mut Unanswered| now.time - it.search.began > self.peer.ping_interval() / 4;
         if let Some(Unanswered { pings, .. }) = self.unanswered.take_if(is_outdated) {
-            self.send_answers(now, clients, pings, Search::new(self.reported, now.time));
+            let search = Search::new(self.reported, now.time);
+            self.send_answers(now, clients, &pings, Some(search));
             self.follow_up(now);
         }
     }
 
-    fn send_answers(&mut self, now: Now, clients: &impl Clients, pings: Vec<Zxid>, search: Search) {
-        let mut search = Some(search);
-        for zxid in pings {
-            self.send_answer(now, clients, zxid, search.take());
-        }
-    }
-
-    /// Sends the answer to a ping. Repeats the sessions of unasked reports that an earlier version may have ignored.
-    fn send_answer(
+    /// Answers pings, the first one with the result of the search. Repeats the sessions of unasked reports that an earlier version
+    /// may have ignored.
+    fn send_answers(
         &mut self,
         now: Now,
         clients: &impl Clients,
-        zxid: Zxid,
-        search: Option<Search>,
+        pings: &[Zxid],
+        mut search: Option<Search>,
     ) {
-        let mut heard = self.report(now, clients, search);
-        if !self.reported_unasked.is_empty() {
-            let mut all = core::mem::take(&mut self.reported_unasked);
-            keep_latest(&mut all, &heard);
-            heard = all.into_values().collect();
+        for &zxid in pings {
+            let mut heard = self.report(now, clients, search.take());
+            if !self.reported_unasked.is_empty() {
+                let mut all = core::mem::take(&mut self.reported_unasked);
+                keep_latest(&mut all, &heard);
+                heard = all.into_values().collect();
+            }
+            let heard = Some(self.entries(now, &heard));
+            self.peer.answer_ping(Packet::Ping { zxid, heard });
         }
-        let heard = Some(self.entries(now, &heard));
-        self.peer.answer_ping(Packet::Ping { zxid, heard });
     }
 
     /// Reports to a leader whose ping is overdue. Call this only when data has arrived: the report tells that the link works.

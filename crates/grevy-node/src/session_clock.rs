@@ -233,24 +233,32 @@ impl SessionClock {
         sessions: impl Iterator<Item = (SessionId, Duration)>,
         now: Time,
     ) -> Vec<(SessionId, ClientId)> {
-        let served = self
-            .served()
-            .map(|(session, client, ms)| (session, (client, ms)));
-        let mut served: BTreeMap<_, _> = served.collect();
-        let renew = |(session, timeout)| {
-            let here = served.get(&session);
-            let timeout = here.map_or(timeout, |(_, ms)| Duration::from_millis((*ms).into()));
-            let mut entry = Session::new(timeout, now + timeout);
-            entry.owner = here.map(|(client, _)| Owner::Client(*client));
-            (session, entry)
-        };
-        // Building both tables at once takes a fraction of the time, for which all clients wait.
-        self.sessions = sessions.map(renew).collect();
+        let fresh = |timeout| Session::new(timeout, now + timeout);
+        let open: BTreeMap<_, _> = sessions.collect();
+        let mut open = open.into_iter().peekable();
+        let (mut added, mut gone) = (Vec::new(), Vec::new());
+        // All clients wait meanwhile. Few sessions have come or gone, so one pass in the order of ids renews the others in place.
+        self.sessions.retain(|session, entry| {
+            added.extend(core::iter::from_fn(|| open.next_if(|(id, _)| id < session)));
+            let client = entry.client();
+            let Some((_, timeout)) = open.next_if(|(id, _)| id == session) else {
+                gone.extend(client.map(|client| (*session, client)));
+                return false;
+            };
+            *entry = fresh(client.map_or(timeout, |_| entry.timeout()));
+            entry.owner = client.map(Owner::Client);
+            true
+        });
+        let added = added
+            .into_iter()
+            .chain(open)
+            .map(|(id, timeout)| (id, fresh(timeout)));
+        match self.sessions.is_empty() {
+            true => self.sessions = added.collect(),
+            false => self.sessions.extend(added),
+        }
         self.index_deadlines();
-        served.retain(|session, _| !self.knows(*session));
-        let gone = served.into_iter();
-        gone.map(|(session, (client, _))| (session, client))
-            .collect()
+        gone
     }
 
     /// The sessions that connections of this server serve, with their timeouts in ms.

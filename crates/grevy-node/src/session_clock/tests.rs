@@ -269,3 +269,24 @@ fn repeated_pauses_keep_only_a_session_that_is_heard() {
         assert_eq!(ends, expected.map(ms));
     }
 }
+
+#[test]
+fn a_restart_adds_new_sessions_and_keeps_connections_only_for_open_ones() {
+    let mut clock = SessionClock::new(Duration::from_millis(100));
+    let [told, stored] = [250, 400].map(Duration::from_millis);
+    for id in [2, 4, 6, 8] {
+        clock.open(SessionId(id), told, ms(0));
+    }
+    clock.attach(SessionId(2), ClientId(2), told, ms(0));
+    clock.attach(SessionId(4), ClientId(4), told, ms(0));
+    clock.start_closing(SessionId(6));
+    let open = [9, 1, 4, 5, 6].map(|id| (SessionId(id), stored));
+    let gone = clock.restart(open.into_iter(), ms(1000));
+    assert_eq!(gone, [(SessionId(2), ClientId(2))]);
+    assert_eq!(clock.due(ms(1399), 9), [(SessionId(4), Some(ClientId(4)))]);
+    assert_eq!(
+        clock.due(ms(1400), 9)[1..],
+        [1, 5, 6, 9].map(|id| (SessionId(id), None))
+    );
+    assert!(clock.len() == 5 && clock.is_open(SessionId(6)));
+}

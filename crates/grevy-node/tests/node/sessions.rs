@@ -148,3 +148,15 @@ fn sessions_that_expire_together_end_in_several_calls() {
     assert_eq!(world.expired, sessions);
     assert!(world.tree.sessions().is_empty());
 }
+
+#[test]
+fn other_writes_get_time_between_the_ends_of_many_sessions() {
+    let mut world = World::new();
+    let sessions: Vec<_> = (0..10).map(|_| world.connect_for(4 * SECOND).1).collect();
+    world.expire(world.node.next_timeout().unwrap() - world.now.time);
+    let first = world.expired.len();
+    world.expire(Duration::from_micros(10));
+    assert!(first > 0 && world.expired.len() == first);
+    world.advance(Duration::from_millis(1));
+    assert_eq!(world.expired, sessions);
+}
