@@ -224,7 +224,7 @@ impl Driver {
             }
         } else if after.wakes_clients {
             for client in self.clients.all() {
-                client.wake();
+                client.wake_if_parked();
             }
         }
     }

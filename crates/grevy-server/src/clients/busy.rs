@@ -11,6 +11,7 @@
 //! about half a microsecond.
 
 use super::fair_line::FairLine;
+use super::herd::Herd;
 use crate::time_slice;
 use grevy_node::ClientId;
 use hashbrown::HashSet;
@@ -43,7 +44,7 @@ const URGENCY: Duration = Duration::from_millis(500);
 pub const TRIAL: usize = BUSY * HANDLED;
 /// Longest answer that a connection on trial gets, in bytes.
 const TRIAL_ANSWER: usize = 16 << 10;
-/// A busy connection is quiet again after it has sent nothing for so long.
+/// A busy connection is quiet again after it has had no request for so long. Any connection may then be part of a [`Herd`].
 pub const REST: Duration = Duration::from_millis(100);
 
 thread_local! {
@@ -56,6 +57,7 @@ struct BusyLine {
     /// The connections, each with the work of its last turn.
     line: FairLine<(ClientId, usize, Waker)>,
     waiting: HashSet<ClientId>,
+    herd: Herd,
     /// Work for busy connections in this round.
     for_busy: usize,
     /// Work for quiet connections while busy ones waited in this round.
@@ -87,6 +89,18 @@ impl BusyLine {
         Standing::InLine
     }
 
+    /// Lets a connection go on that has been idle, or gives it a place in the herd's line.
+    fn wake_up(&mut self, id: ClientId, idle: Duration, waker: &Waker) -> Standing {
+        let goes_on = self.herd.enter(id, idle, Instant::now(), waker);
+        if self.herd.needs_round() {
+            self.ask_for_round();
+        }
+        match goes_on {
+            true => Standing::Quiet,
+            false => Standing::InHerd,
+        }
+    }
+
     /// Counts the work of a turn that was given to a quiet connection.
     fn was_busy(&mut self, work: usize) {
         self.unforeseen += work;
@@ -102,7 +116,7 @@ impl BusyLine {
     }
 
     fn poll_filled(&mut self, cx: &Context<'_>) -> Poll<()> {
-        if !self.line.is_empty() || self.unforeseen >= ROUND {
+        if !self.line.is_empty() || self.unforeseen >= ROUND || self.herd.needs_round() {
             return Poll::Ready(());
         }
         self.idle = Some(cx.waker().clone());
@@ -115,6 +129,7 @@ impl BusyLine {
         let most = std::mem::take(&mut self.for_quiet).max(ROUND);
         self.for_busy = 0;
         self.unforeseen = 0;
+        self.herd.begin_round(Instant::now());
         while self.for_busy < most
             && let Some((id, work, waker)) = self.line.pop()
         {
@@ -161,6 +176,8 @@ enum Standing {
     Outgrown,
     Busy,
     InLine,
+    /// Has woken up together with many others, and waits in their line.
+    InHerd,
 }
 
 /// Requests that were handled together.
@@ -214,10 +231,11 @@ impl Busyness {
         self.standing = BUSY_LINE.with_borrow_mut(|busy| match self.standing {
             Standing::InLine if busy.waiting.contains(&id) => Standing::InLine,
             Standing::InLine => Standing::Busy,
+            Standing::InHerd if busy.herd.holds(id) => Standing::InHerd,
             _ => busy.enter(id, self.work.into(), cx.waker()),
         });
         match self.standing {
-            Standing::InLine => Poll::Pending,
+            Standing::InLine | Standing::InHerd => Poll::Pending,
             _ => Poll::Ready(std::mem::replace(self, Self { work: 0, ..*self })),
         }
     }
@@ -227,16 +245,33 @@ impl Busyness {
         let work = usize::from(self.work);
         if work == 0 {
             *self = before;
-        } else if work >= BUSY && self.standing == Standing::Quiet {
-            BUSY_LINE.with_borrow_mut(|busy| busy.was_busy(work));
+            return;
         }
+        BUSY_LINE.with_borrow_mut(|busy| {
+            if work >= BUSY && self.standing == Standing::Quiet {
+                busy.was_busy(work);
+            }
+            let was_active = before.work > 0;
+            if was_active {
+                busy.herd.was_passed(work + CALLS);
+            }
+        });
     }
 
-    /// Forgets the work of the last turn if that was much, and the connection has had a [`REST`] since.
-    pub fn forget_if(&mut self, has_rested: impl FnOnce() -> bool) {
-        let has_more = matches!(self.standing, Standing::InLine | Standing::Outgrown);
-        if usize::from(self.work) >= BUSY && !has_more && has_rested() {
+    /// Prepares for [`Busyness::poll_turn`]. A connection that has been `idle` for at least [`REST`] begins anew, maybe in a [`Herd`].
+    pub fn wake_up(
+        &mut self,
+        id: ClientId,
+        waker: &Waker,
+        idle: impl FnOnce() -> Option<Duration>,
+    ) {
+        let has_more = matches!(
+            self.standing,
+            Standing::InLine | Standing::InHerd | Standing::Outgrown
+        );
+        if !has_more && let Some(idle) = idle() {
             self.work = 0;
+            self.standing = BUSY_LINE.with_borrow_mut(|busy| busy.wake_up(id, idle, waker));
         }
     }
 
@@ -346,7 +381,7 @@ mod tests {
         for has_rested in [true, false] {
             let mut busyness = Busyness::default();
             turn(&mut busyness, 100, ROUND * HANDLED).await;
-            busyness.forget_if(|| has_rested);
+            busyness.wake_up(ClientId(100), cx.waker(), || has_rested.then_some(REST));
             let turn = busyness.poll_turn(ClientId(100), &cx);
             assert_eq!(turn.is_ready(), has_rested);
         }
@@ -357,8 +392,10 @@ mod tests {
         let cx = Context::from_waker(Waker::noop());
         let mut all = [Busyness::default(); 100];
         let mut shake_hands = |(busyness, id): (&mut Busyness, u32)| {
-            // A handshake that has to wait has not been received.
-            busyness.forget_if(|| true);
+            // A handshake that has to wait has not been received, so its connection looks idle.
+            if busyness.standing != Standing::Quiet {
+                busyness.wake_up(ClientId(id), cx.waker(), || Some(REST));
+            }
             busyness.poll_turn(ClientId(id), &cx).is_ready() && busyness.may_shake_hands()
         };
         let at_once = [(); 2].map(|()| {
@@ -368,6 +405,23 @@ mod tests {
         assert_eq!(at_once, [2, 2]);
         let in_line = all.iter().filter(|it| it.standing == Standing::InLine);
         assert_eq!(in_line.count(), 96);
+    }
+
+    #[tokio::test]
+    async fn an_active_connection_does_not_wait_for_thousands_that_wake_up_together() {
+        tokio::spawn(keep_serving());
+        let served = Arc::new(AtomicUsize::new(0));
+        for (id, served) in (0..5000).zip(std::iter::repeat(served.clone())) {
+            let mut busyness = Busyness::default();
+            tokio::spawn(std::future::poll_fn(move |cx| {
+                busyness.wake_up(ClientId(id), cx.waker(), || Some(REST));
+                let turn = busyness.poll_turn(ClientId(id), cx);
+                turn.map(|_| served.fetch_add(1, Relaxed))
+            }));
+        }
+        until(&crowd(5000..5001, 30), 3).await;
+        assert!(served.load(Relaxed) < 2500);
+        until(&served, 5000).await;
     }
 
     #[test]

@@ -60,7 +60,7 @@ pub struct Client {
     at_work: Mutex<()>,
     socket: TcpStream,
     waker: atomic_waker::AtomicWaker,
-    /// Ends the task at once, whatever the connection is about to do.
+    /// Ends the task, whatever the connection is about to do.
     aborted: AtomicBool,
     /// When bytes last came, in µs on the server's clock. They may not have been handled yet.
     received: AtomicU64,
@@ -77,7 +77,7 @@ pub struct Client {
     is_in_line: AtomicBool,
     /// Whether its next request waits for room for a long answer.
     waits_for_room: AtomicBool,
-    /// Whether its task waits in its worker's line of busy connections.
+    /// Whether its task waits in one of its worker's lines.
     awaits_turn: AtomicBool,
     /// The number of the thread that serves the connection.
     worker: u16,
@@ -363,6 +363,13 @@ impl Client {
         self.waker.wake();
     }
 
+    /// Wakes the task if that may wait for the connection to accept frames.
+    pub(crate) fn wake_if_parked(&self) {
+        if self.wire.try_lock().is_none_or(|wire| wire.parked) {
+            self.wake();
+        }
+    }
+
     /// Whether no session is open. A client with a long request has one.
     pub fn lacks_session(&self) -> bool {
         let wire = self.wire_soon();
@@ -420,12 +427,17 @@ impl Client {
         self.unreceived() > 0 || wire.parked || wire.is_incomplete || wire.conn.outstanding() > 0
     }
 
-    /// Whether nothing was received for so long, and nothing is to be sent.
-    fn is_idle_for(&self, time: Duration) -> bool {
+    /// The time since the last received bytes and the last answer, if that is `least` or more and nothing is to be sent.
+    fn idle_time(&self, least: Duration) -> Option<Duration> {
+        let now = self.shared.clock.time();
         let received = Time(self.received.load(Ordering::Relaxed));
-        received + time <= self.shared.clock.time()
-            && !self.is_paused()
-            && !self.wire().has_output()
+        if now - received < least || self.is_paused() {
+            return None;
+        }
+        let mut wire = self.wire();
+        let time = now - received.max(wire.conn.stats().last_response);
+        let is_waiting = wire.has_output() || wire.conn.outstanding() > 0;
+        (time >= least && !is_waiting).then_some(time)
     }
 
     /// Bytes that wait in the socket.

@@ -8,6 +8,8 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// After this many connections, the thread serves its others.
 const TURN: usize = 16;
+/// Most connections in a turn that catches up with replies.
+const LONGEST_TURN: usize = 6 * TURN;
 /// Sending so many bytes takes as long as one more connection.
 const BYTES: usize = 16 << 10;
 
@@ -48,12 +50,21 @@ impl Dispatch {
 }
 
 /// Sends for the connections of one thread, until there are no more batches.
-pub async fn send_all(mut batches: UnboundedReceiver<Batch>) {
+pub async fn send_all(batches: UnboundedReceiver<Batch>) {
+    send_in_turns(batches, TURN).await;
+}
+
+/// Like [`send_all`], with longer turns while batches pile up. Else the thread could accept writes faster than it sends their replies.
+pub(super) async fn send_replies(batches: UnboundedReceiver<Batch>) {
+    send_in_turns(batches, LONGEST_TURN).await;
+}
+
+async fn send_in_turns(mut batches: UnboundedReceiver<Batch>, longest: usize) {
     let mut turn = 0;
     while let Some(batch) = batches.recv().await {
         for client in batch {
             turn += 1 + client.send_counted() / BYTES;
-            if turn >= TURN {
+            if turn >= TURN && turn >= longest.min(TURN / 2 * batches.len()) {
                 turn = 0;
                 tokio::task::yield_now().await;
             }

@@ -204,7 +204,7 @@ impl ClientMap {
     /// All connections, in the order of their arrival.
     pub fn all(&self) -> Vec<Arc<Client>> {
         let mut all: Vec<_> = self.map.read().values().cloned().collect();
-        all.sort_by_key(|client| client.id());
+        all.sort_by_cached_key(|client| client.id());
         all
     }
 }

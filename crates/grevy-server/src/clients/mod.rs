@@ -11,6 +11,7 @@ pub mod dispatch;
 mod equal_output;
 pub(crate) mod fair_line;
 pub mod farewells;
+mod herd;
 pub mod intake;
 pub mod left_flags;
 pub mod listener;

@@ -2,7 +2,7 @@
 //! thread from its first byte to its last.
 
 use crate::clients::client::{Protocol, Serve};
-use crate::clients::dispatch::send_all;
+use crate::clients::dispatch::{send_all, send_replies};
 use crate::clients::shared::Shared;
 use crate::clients::{busy, rush};
 use crate::peers::quorum::outbox;
@@ -16,6 +16,11 @@ use tokio::runtime::Builder;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 use tracing::info;
+
+/// After this many new connections, a worker serves its others.
+const TURN: usize = 16;
+/// One of so many tasks is one that another thread has woken. With tokio's 31, replies and writers would wait long in a busy worker.
+const WOKEN_FROM_OUTSIDE: u32 = 2;
 
 /// A connection that has been let in.
 #[derive(Debug)]
@@ -50,6 +55,7 @@ impl Workers {
         for number in 0..count {
             let runtime = Builder::new_current_thread()
                 .enable_io()
+                .global_queue_interval(WOKEN_FROM_OUTSIDE)
                 .on_thread_park(rush::offer_processor)
                 .build()?;
             let (queue, accepted) = unbounded_channel();
@@ -64,7 +70,7 @@ impl Workers {
                     runtime.spawn(outbox::keep_sending());
                     runtime.spawn(busy::keep_serving());
                     runtime.spawn(take_over(shared, number, accepted));
-                    runtime.spawn(send_all(replies));
+                    runtime.spawn(send_replies(replies));
                     runtime.spawn(send_all(events));
                     // An error means that the sender is gone, and that ends the thread, too.
                     drop(runtime.block_on(stopped));
@@ -93,7 +99,12 @@ impl Workers {
 /// Serves the connections that the listener accepts. Their registration with the reactor happens
 /// here, so that the listener can go on.
 async fn take_over(shared: Arc<Shared>, worker: u16, mut accepted: UnboundedReceiver<Accepted>) {
+    let mut turn = 0;
     while let Some(accepted) = accepted.recv().await {
+        turn = (turn + 1) % TURN;
+        if turn == 0 {
+            tokio::task::yield_now().await;
+        }
         let peer = accepted.peer;
         match Serve::new(shared.clone(), worker, accepted) {
             Ok(serve) => {

@@ -142,15 +142,17 @@ impl Serve {
     /// Serves the connection when its turn has come. An aborted one frees its memory at once.
     fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let client = &*self.client;
-        if client.aborted.load(Ordering::Relaxed) {
+        // Draining connections hold no buffers, and thousands may reach their time limit together.
+        if client.aborted.load(Ordering::Relaxed) && self.state != State::Draining {
             // The worker would wait for the connection until its long request is done.
             return match client.at_work.is_locked() {
                 true => Poll::Pending,
                 false => Poll::Ready(()),
             };
         }
-        self.busyness
-            .forget_if(|| self.unhandled.is_none() && client.is_idle_for(REST));
+        let mut busyness = self.busyness;
+        busyness.wake_up(client.id, cx.waker(), || self.idle_time(cx));
+        self.busyness = busyness;
         let turn = self.busyness.poll_turn(client.id, cx);
         client
             .awaits_turn
@@ -171,6 +173,22 @@ impl Serve {
         self.count_received();
         self.busyness.end_turn(before);
         served.map(drop)
+    }
+
+    /// The time for which the connection has been idle, if that is a [`REST`] or more. Beginnings and ends count as idle for ever,
+    /// so that they pass nobody.
+    fn idle_time(&self, cx: &mut Context<'_>) -> Option<Duration> {
+        let client = &*self.client;
+        match self.state {
+            _ if self.unhandled.is_some() || self.is_away => None,
+            State::Fresh if client.wire().tls.is_none() => {
+                // The first turn only asks the reactor for bytes.
+                let has_bytes = client.socket.poll_read_ready(cx).is_ready();
+                has_bytes.then_some(Duration::MAX)
+            }
+            State::Draining => client.idle_time(REST).map(|_| Duration::MAX),
+            _ => client.idle_time(REST),
+        }
     }
 
     fn poll_serve(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

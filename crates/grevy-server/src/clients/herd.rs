@@ -1,0 +1,171 @@
+//! Lets a worker serve active connections while thousands of idle ones wake up together.
+//!
+//! One event can make all its watchers read, and a failed proxy makes all its clients connect again. Each asks for little,
+//! but a request behind them all would wait for a quarter of a second. Beyond the first few, these connections therefore
+//! wait in a line before their sockets are read. Joining that line takes no call of the system.
+//!
+//! Other clients that have been idle look the same, and join the line, too. Mostly they have been idle for a shorter time
+//! than the herd, so some turns go by that time.
+
+use grevy_node::ClientId;
+use hashbrown::HashMap;
+use std::collections::BTreeSet;
+use std::task::Waker;
+use std::time::{Duration, Instant};
+
+/// Connections that go on in each of the worker's [rounds](super::busy).
+const AT_ONCE: usize = 16;
+/// Others' work for which one more connection goes on. That gives the line about every fourth turn beside short reads.
+const PRICE: usize = 32;
+/// After this wait the price is a half, after twice as long a third, and so on. Pings must not wait until their clients give up.
+const URGENCY: Duration = Duration::from_millis(250);
+/// One of so many turns goes to the connection with the shortest idle time.
+const BY_IDLE_TIME: usize = 4;
+
+/// The connections of one worker that have woken up together.
+#[derive(Debug, Default)]
+pub(super) struct Herd {
+    waiting: HashMap<ClientId, Waiting>,
+    by_arrival: BTreeSet<(Instant, ClientId)>,
+    by_idle_time: BTreeSet<(Duration, ClientId)>,
+    /// Turns since the last one for the shortest idle time.
+    turns: usize,
+    /// The price of the connections that went on in this round, less others' work since then.
+    debt: usize,
+    /// The wait of the oldest connection at the beginning of this round, in multiples of [`URGENCY`].
+    urgency: usize,
+}
+
+#[derive(Debug)]
+struct Waiting {
+    since: Instant,
+    idle: Duration,
+    waker: Waker,
+}
+
+impl Herd {
+    /// Lets a connection go on that has been `idle` for so long, or gives it a place in the line and returns `false`.
+    pub fn enter(&mut self, id: ClientId, idle: Duration, now: Instant, waker: &Waker) -> bool {
+        if self.needs_round() {
+            let (since, waker) = (now, waker.clone());
+            self.waiting.insert(id, Waiting { since, idle, waker });
+            self.by_arrival.insert((since, id));
+            self.by_idle_time.insert((idle, id));
+            return false;
+        }
+        self.debt += PRICE;
+        true
+    }
+
+    /// Whether the connection is in the line.
+    pub fn holds(&self, id: ClientId) -> bool {
+        self.waiting.contains_key(&id)
+    }
+
+    /// Whether the next connection would have to wait.
+    pub fn needs_round(&self) -> bool {
+        !self.waiting.is_empty() || self.debt >= AT_ONCE * PRICE
+    }
+
+    /// Counts work for an active connection.
+    pub fn was_passed(&mut self, work: usize) {
+        self.debt = self.debt.saturating_sub(work);
+        self.wake_some();
+    }
+
+    /// Wakes the connections of the next round.
+    pub fn begin_round(&mut self, now: Instant) {
+        let waited = self.by_arrival.first().map(|(since, _)| now - *since);
+        self.urgency = waited.unwrap_or_default().div_duration_f32(URGENCY) as usize;
+        self.debt = 0;
+        self.wake_some();
+    }
+
+    fn wake_some(&mut self) {
+        while self.debt < AT_ONCE * PRICE
+            && let Some(waker) = self.take_next()
+        {
+            self.debt += PRICE / (1 + self.urgency);
+            waker.wake();
+        }
+    }
+
+    fn take_next(&mut self) -> Option<Waker> {
+        let id = match self.turns {
+            0 => self.by_idle_time.first()?.1,
+            _ => self.by_arrival.first()?.1,
+        };
+        self.turns = (self.turns + 1) % BY_IDLE_TIME;
+        let next = self.waiting.remove(&id)?;
+        self.by_arrival.remove(&(next.since, id));
+        self.by_idle_time.remove(&(next.idle, id));
+        Some(next.waker)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SIZE: u32 = 1000;
+    const IDLE: Duration = Duration::from_secs(10);
+
+    /// Returns a herd, and the time at which it has woken up.
+    fn woken() -> (Herd, Instant) {
+        let (mut herd, now) = (Herd::default(), Instant::now());
+        for id in 0..SIZE {
+            assert_eq!(herd.enter(ClientId(id), IDLE, now, Waker::noop()), id < 16);
+        }
+        (herd, now)
+    }
+
+    fn first_in_line(herd: &Herd) -> Option<u32> {
+        (0..SIZE).find(|id| herd.holds(ClientId(*id)))
+    }
+
+    #[test]
+    fn each_round_takes_a_few() {
+        let (mut herd, since) = woken();
+        for first in [32, 48, 64] {
+            herd.begin_round(since);
+            assert_eq!(first_in_line(&herd), Some(first));
+        }
+    }
+
+    #[test]
+    fn connections_with_shorter_idle_times_pass_the_herd_without_stopping_it() {
+        let (mut herd, since) = woken();
+        let (later, now) = ((SIZE..2 * SIZE).map(ClientId), since + URGENCY / 2);
+        for id in later.clone() {
+            herd.enter(id, IDLE / 2, now, Waker::noop());
+        }
+        herd.begin_round(now);
+        assert_eq!(later.filter(|id| !herd.holds(*id)).count(), 4);
+        assert_eq!(first_in_line(&herd), Some(16 + 12));
+    }
+
+    #[test]
+    fn a_long_wait_makes_the_rounds_larger() {
+        let (mut herd, since) = woken();
+        herd.begin_round(since + URGENCY * 3);
+        assert_eq!(first_in_line(&herd), Some(16 + 4 * 16));
+        herd.begin_round(since + Duration::from_secs(8));
+        assert_eq!(first_in_line(&herd), None);
+    }
+
+    #[test]
+    fn the_line_advances_with_the_work_for_others() {
+        let (mut herd, _) = woken();
+        (0..400).for_each(|_| herd.was_passed(PRICE / 4));
+        assert_eq!(first_in_line(&herd), Some(16 + 100));
+    }
+
+    #[test]
+    fn connections_that_wake_up_among_many_active_ones_do_not_wait() {
+        let mut herd = Herd::default();
+        for id in 0..SIZE {
+            assert!(herd.enter(ClientId(id), IDLE, Instant::now(), Waker::noop()));
+            herd.was_passed(PRICE);
+        }
+    }
+}
