@@ -1,6 +1,6 @@
 //! Thousands of clients that all do the same at the same time, like the processes of a large service.
 
-use super::wire::Session;
+use super::wire::{self, Session, op};
 use super::{Client, Connection, DATA_BYTES, Pool};
 use crate::clock::{self, SECOND};
 use crate::failure::{Failure, Result};
@@ -12,6 +12,8 @@ use std::time::Duration;
 const PATH: &str = "/fleet";
 /// Most handshakes under way.
 const WINDOW: usize = 4000;
+/// Requests of each client in [`Fleet::read_on`] and [`Fleet::write_on`].
+const REPEATS: usize = 10;
 /// Time limit for each step.
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -48,12 +50,24 @@ impl Fleet {
     /// Changes the watched znode, and waits for the events.
     pub fn notify(&mut self) -> Result<()> {
         Client::connect(self.server, PATIENCE)?.set(PATH, &[1; DATA_BYTES])?;
-        self.await_all("an event", |pool, index| pool.receive(index, |_, _| {}))
+        self.await_all("an event", |pool, index| {
+            pool.receive(index, |_, _| {}).map(|()| true)
+        })
     }
 
     /// Creates an ephemeral znode for each client.
     pub fn register(&mut self) -> Result<()> {
         self.ask_all(|index, it| it.create_ephemeral(format!("{PATH}/{index}").as_bytes()))
+    }
+
+    /// Lets each client send some gets, one after another.
+    pub fn read_on(&mut self) -> Result<()> {
+        self.repeat(|it| it.get(PATH.as_bytes(), clock::now()))
+    }
+
+    /// Lets each client send some sets, one after another.
+    pub fn write_on(&mut self) -> Result<()> {
+        self.repeat(|it| it.set(PATH.as_bytes(), &[2; DATA_BYTES], clock::now()))
     }
 
     /// Connects and registers.
@@ -81,24 +95,49 @@ impl Fleet {
     /// Closes all sessions, and then their connections.
     pub fn close(&mut self) -> Result<()> {
         self.send_all(|_, it| it.close())?;
-        self.await_all("an answer", Self::ignore)?;
+        self.expire()?;
         self.disconnect()
     }
 
-    /// Stays silent until the server has closed all connections.
+    /// Stays silent until the server has ended all sessions.
     pub fn expire(&mut self) -> Result<()> {
-        self.await_all("the end of its session", Self::ignore)
-    }
-
-    fn ignore(pool: &mut Pool, index: usize) -> Result<()> {
-        pool.forget(index);
-        Ok(())
+        self.await_all("the end of its session", |pool, index| {
+            pool.forget(index);
+            Ok(true)
+        })?;
+        let mut client = Client::connect(self.server, PATIENCE)?;
+        client.ask("getAllChildrenNumber", |out, xid| {
+            wire::frame(out, |out| {
+                wire::header(out, xid, op::COUNT_CHILDREN);
+                wire::buffer(out, PATH.as_bytes());
+            });
+        })?;
+        match wire::i32_at(client.answer(), 0) {
+            Some(0) => Ok(()),
+            _ => Err(Failure::new(
+                "the server has closed connections, but their ephemeral znodes remain",
+            )),
+        }
     }
 
     fn open(&mut self, sessions: &[Session]) -> Result<()> {
         self.disconnect()?;
         self.pool = Pool::open_each(self.server, sessions, WINDOW, PATIENCE)?.whole()?;
         Ok(())
+    }
+
+    fn repeat(&mut self, ask: fn(&mut Connection)) -> Result<()> {
+        self.send_all(|_, it| ask(it))?;
+        let mut answers = vec![0; self.size];
+        self.await_all("its answers", |pool, index| {
+            pool.receive(index, |_, _| answers[index] += 1)?;
+            let is_done = answers[index] == REPEATS;
+            if !is_done && pool.connections[index].in_flight() == 0 {
+                ask(&mut pool.connections[index]);
+                pool.flush(index)?;
+            }
+            Ok(is_done)
+        })
     }
 
     fn ask_all(&mut self, ask: impl Fn(usize, &mut Connection)) -> Result<()> {
@@ -113,8 +152,12 @@ impl Fleet {
         })
     }
 
-    /// Calls `take` for each connection as soon as something arrives there.
-    fn await_all(&mut self, what: &str, take: fn(&mut Pool, usize) -> Result<()>) -> Result<()> {
+    /// Calls `take` whenever something arrives at a connection, until `take` has returned `true` for each.
+    fn await_all(
+        &mut self,
+        what: &str,
+        mut take: impl FnMut(&mut Pool, usize) -> Result<bool>,
+    ) -> Result<()> {
         let deadline = clock::now() + PATIENCE.as_nanos() as u64;
         let (mut taken, mut ready) = (0, Vec::new());
         while taken < self.size {
@@ -126,10 +169,9 @@ impl Fleet {
             self.pool
                 .wait(Some(SECOND), &mut ready)
                 .map_err(|(_, error)| error)?;
-            taken += ready.len();
-            ready
-                .iter()
-                .try_for_each(|&index| take(&mut self.pool, index))?;
+            for &index in &ready {
+                taken += usize::from(take(&mut self.pool, index)?);
+            }
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! `beside` and `ens-beside`: measure gets and sets of ordinary clients beside clients that ask for much.
 
-use super::{Bench, ordinary, ready};
+use super::ordinary::{self, GETS, SETS};
+use super::{Bench, ready};
 use crate::client::{Asker, Client, Crowd, LARGEST, Large, audience, further, prepare};
 use crate::clock::{self, SECOND};
 use crate::failure::Result;
@@ -167,7 +168,7 @@ fn beside(bench: &Bench<'_>, places: &Places, neighbours: &[Neighbour]) -> Resul
             .collect();
         let warm = clock::now() + SECOND;
         let end = warm + bench.settings.measure.as_nanos() as u64;
-        let waits = ordinary::waits(&places.ordinary, 0.99, warm, |now| now > end);
+        let waits = ordinary::waits(&places.ordinary, [GETS, SETS], 0.99, warm, |now| now > end);
         stop.store(true, Ordering::Relaxed);
         for neighbour in neighbours {
             if let Ok(result) = neighbour.join() {

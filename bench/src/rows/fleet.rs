@@ -1,7 +1,8 @@
 //! `fleet` and `ens-fleet`: measure the longest waits of ordinary clients while thousands of others all do the same.
 
-use super::{Bench, ordinary, ready};
-use crate::client::Fleet;
+use super::ordinary::{self, GETS, RARE_GETS, SETS};
+use super::{Bench, ready};
+use crate::client::{Client, Fleet};
 use crate::clock::{self, SECOND};
 use crate::failure::{Failure, Result};
 use crate::report::Figure;
@@ -13,19 +14,21 @@ use std::time::Duration;
 /// Shortens the wait for the expiry, and lets the Java server queue enough connections.
 const SETTINGS: &str = "maxSessionTimeout=20000\nclientPortListenBacklog=4096\n";
 /// Time in which the ordinary clients connect, before a scene begins.
-const LEAD: Duration = Duration::from_millis(300);
+const LEAD: Duration = Duration::from_millis(500);
 /// Nanoseconds for which the measurement goes on after a scene, because the server may still clean up.
 const AFTERMATH: u64 = 3 * SECOND / 2;
 
 type Scene = fn(&mut Fleet) -> Result<()>;
 
 /// The life of a fleet. Each scene needs the ones before.
-const SCENES: [(&str, Scene); 10] = [
+const SCENES: [(&str, Scene); 12] = [
     ("nothing", |_| Ok(())),
     ("all connect", Fleet::connect),
     ("all set a watch", Fleet::watch),
     ("all get its event", Fleet::notify),
     ("all create a znode", Fleet::register),
+    ("all read ten times", Fleet::read_on),
+    ("all write ten times", Fleet::write_on),
     ("all lose their connections", Fleet::disconnect),
     ("all come back", Fleet::come_back),
     ("all close their sessions", Fleet::close),
@@ -57,7 +60,11 @@ pub fn measure_ensemble(bench: &mut Bench<'_>, kind: Kind, row: &'static str) ->
     // The Java server would disconnect the ordinary clients.
     if kind == Kind::Grevy {
         fleet.start()?;
-        stage.play("the leader dies", || ensemble.signal(leader, Signal::KILL))?;
+        let mut writer = Client::connect(follower.address, Duration::from_secs(60))?;
+        stage.play("the leader dies", || {
+            ensemble.signal(leader, Signal::KILL)?;
+            writer.set("/", b"").map(drop)
+        })?;
     }
     drop(fleet);
     ensemble.remove()
@@ -100,8 +107,9 @@ impl<'a, 'b> Stage<'a, 'b> {
         let begin = clock::now() + LEAD.as_nanos() as u64;
         let (target, over) = (self.target, OnceLock::new());
         let done = |now| over.get().is_some_and(|end| now > end + AFTERMATH);
-        let ([get, set], end) = std::thread::scope(|scope| -> Result<_> {
-            let waits = scope.spawn(|| ordinary::waits(&target, 1.0, begin, done));
+        let ([get, set, rare], end) = std::thread::scope(|scope| -> Result<_> {
+            let waits =
+                scope.spawn(|| ordinary::waits(&target, [GETS, SETS, RARE_GETS], 1.0, begin, done));
             std::thread::sleep(LEAD);
             let played = scene();
             let end = *over.get_or_init(clock::now);
@@ -112,6 +120,7 @@ impl<'a, 'b> Stage<'a, 'b> {
         for (unit, value) in [
             ("ms, longest get", get),
             ("ms, longest set", set),
+            ("ms, longest rare get", rare),
             ("s in all", (end - begin) as f64 / SECOND as f64),
         ] {
             let figure = Figure::lower(name, unit);

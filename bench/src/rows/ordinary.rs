@@ -7,9 +7,14 @@ use crate::load::{Mix, Work, closed, keys};
 use crate::server::Target;
 use std::time::Duration;
 
-/// Requests per second.
-const GETS: u64 = 1000;
-const SETS: u64 = 200;
+/// A kind of request, the number of these in a second, and the number of connections that send them.
+pub type Habit = (Mix, u64, usize);
+
+pub const GETS: Habit = (Mix::Get, 1000, 10);
+pub const SETS: Habit = (Mix::Set, 200, 5);
+/// Clients that pause for half a second after each get.
+pub const RARE_GETS: Habit = (Mix::Get, 50, 25);
+
 /// Number of znodes that these clients read and write.
 const KEYS: u64 = 1000;
 
@@ -20,20 +25,20 @@ pub fn prepare(target: &Target) -> Result<()> {
     closed::fill(target, KEYS).map(drop)
 }
 
-/// Sends requests until `done(now)` is true. Returns a quantile of the waits of gets and of sets from the time `warm` on, in ms.
-pub fn waits(
+/// Sends requests until `done(now)` is true. Returns a quantile of the waits for each habit from the time `warm` on, in ms.
+pub fn waits<const N: usize>(
     target: &Target,
+    habits: [Habit; N],
     quantile: f64,
     warm: u64,
     done: impl FnMut(u64) -> bool,
-) -> Result<[f64; 2]> {
-    let stream = |mix, rate, connections| Stream {
+) -> Result<[f64; N]> {
+    let stream = |(mix, rate, connections)| Stream {
         work: Work::new(mix, KEYS, ""),
         rate,
         connections,
     };
-    let streams = vec![stream(Mix::Get, GETS, 10), stream(Mix::Set, SETS, 5)];
-    let ran = fixed::run(target, streams, warm, done)?;
+    let ran = fixed::run(target, habits.map(stream).into(), warm, done)?;
     let wait = |samples| histogram(samples).quantile(quantile).unwrap_or_default() as f64 / 1e6;
-    Ok([wait(&ran.samples[0]), wait(&ran.samples[1])])
+    Ok(std::array::from_fn(|at| wait(&ran.samples[at])))
 }
