@@ -11,7 +11,7 @@
 //! about half a microsecond.
 
 use super::fair_line::FairLine;
-use super::herd::Herd;
+use super::herd::{Herd, Idle};
 use crate::time_slice;
 use grevy_node::ClientId;
 use hashbrown::HashSet;
@@ -90,7 +90,7 @@ impl BusyLine {
     }
 
     /// Lets a connection go on that has been idle, or gives it a place in the herd's line.
-    fn wake_up(&mut self, id: ClientId, idle: Duration, waker: &Waker) -> Standing {
+    fn wake_up(&mut self, id: ClientId, idle: Idle, waker: &Waker) -> Standing {
         let goes_on = self.herd.enter(id, idle, Instant::now(), waker);
         if self.herd.needs_round() {
             self.ask_for_round();
@@ -259,11 +259,11 @@ impl Busyness {
     }
 
     /// Prepares for [`Busyness::poll_turn`]. A connection that has been `idle` for at least [`REST`] begins anew, maybe in a [`Herd`].
-    pub fn wake_up(
+    pub(super) fn wake_up(
         &mut self,
         id: ClientId,
         waker: &Waker,
-        idle: impl FnOnce() -> Option<Duration>,
+        idle: impl FnOnce() -> Option<Idle>,
     ) {
         let has_more = matches!(
             self.standing,
@@ -337,6 +337,11 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
+    const IDLE: Idle = Idle {
+        time: REST,
+        patience: Duration::from_secs(60),
+    };
+
     /// Waits for a turn, and handles so many bytes in it.
     async fn turn(busyness: &mut Busyness, id: u32, bytes: usize) {
         let before = std::future::poll_fn(|cx| busyness.poll_turn(ClientId(id), cx)).await;
@@ -381,7 +386,7 @@ mod tests {
         for has_rested in [true, false] {
             let mut busyness = Busyness::default();
             turn(&mut busyness, 100, ROUND * HANDLED).await;
-            busyness.wake_up(ClientId(100), cx.waker(), || has_rested.then_some(REST));
+            busyness.wake_up(ClientId(100), cx.waker(), || has_rested.then_some(IDLE));
             let turn = busyness.poll_turn(ClientId(100), &cx);
             assert_eq!(turn.is_ready(), has_rested);
         }
@@ -394,7 +399,7 @@ mod tests {
         let mut shake_hands = |(busyness, id): (&mut Busyness, u32)| {
             // A handshake that has to wait has not been received, so its connection looks idle.
             if busyness.standing != Standing::Quiet {
-                busyness.wake_up(ClientId(id), cx.waker(), || Some(REST));
+                busyness.wake_up(ClientId(id), cx.waker(), || Some(IDLE));
             }
             busyness.poll_turn(ClientId(id), &cx).is_ready() && busyness.may_shake_hands()
         };
@@ -414,7 +419,7 @@ mod tests {
         for (id, served) in (0..5000).zip(std::iter::repeat(served.clone())) {
             let mut busyness = Busyness::default();
             tokio::spawn(std::future::poll_fn(move |cx| {
-                busyness.wake_up(ClientId(id), cx.waker(), || Some(REST));
+                busyness.wake_up(ClientId(id), cx.waker(), || Some(IDLE));
                 let turn = busyness.poll_turn(ClientId(id), cx);
                 turn.map(|_| served.fetch_add(1, Relaxed))
             }));

@@ -11,6 +11,7 @@ mod download;
 pub(crate) mod footprint;
 mod frames;
 mod hearing;
+mod idle;
 mod memory;
 mod pieces;
 mod pings;
@@ -425,19 +426,6 @@ impl Client {
     /// Whether requests of the client are not answered yet, as far as the server can know.
     fn has_requests(&self, wire: &Wire) -> bool {
         self.unreceived() > 0 || wire.parked || wire.is_incomplete || wire.conn.outstanding() > 0
-    }
-
-    /// The time since the last received bytes and the last answer, if that is `least` or more and nothing is to be sent.
-    fn idle_time(&self, least: Duration) -> Option<Duration> {
-        let now = self.shared.clock.time();
-        let received = Time(self.received.load(Ordering::Relaxed));
-        if now - received < least || self.is_paused() {
-            return None;
-        }
-        let mut wire = self.wire();
-        let time = now - received.max(wire.conn.stats().last_response);
-        let is_waiting = wire.has_output() || wire.conn.outstanding() > 0;
-        (time >= least && !is_waiting).then_some(time)
     }
 
     /// Bytes that wait in the socket.

@@ -17,40 +17,50 @@ use std::time::{Duration, Instant};
 const AT_ONCE: usize = 16;
 /// Others' work for which one more connection goes on. That gives the line about every fourth turn beside short reads.
 const PRICE: usize = 32;
-/// After this wait the price is a half, after twice as long a third, and so on. Pings must not wait until their clients give up.
+/// After this wait the price is a half, after twice as long a third, and so on.
 const URGENCY: Duration = Duration::from_millis(250);
 /// One of so many turns goes to the connection with the shortest idle time.
 const BY_IDLE_TIME: usize = 4;
+
+/// A connection that wakes up.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Idle {
+    /// The time for which it has been idle.
+    pub time: Duration,
+    /// Its longest wait in the line. A ping must not wait until its client gives up.
+    pub patience: Duration,
+}
 
 /// The connections of one worker that have woken up together.
 #[derive(Debug, Default)]
 pub(super) struct Herd {
     waiting: HashMap<ClientId, Waiting>,
-    by_arrival: BTreeSet<(Instant, ClientId)>,
+    /// The connections by the end of their patience.
+    by_due: BTreeSet<(Instant, ClientId)>,
     by_idle_time: BTreeSet<(Duration, ClientId)>,
     /// Turns since the last one for the shortest idle time.
     turns: usize,
     /// The price of the connections that went on in this round, less others' work since then.
     debt: usize,
-    /// The wait of the oldest connection at the beginning of this round, in multiples of [`URGENCY`].
+    /// The wait of the first connection at the beginning of this round, in multiples of [`URGENCY`].
     urgency: usize,
 }
 
 #[derive(Debug)]
 struct Waiting {
     since: Instant,
-    idle: Duration,
+    idle: Idle,
     waker: Waker,
 }
 
 impl Herd {
-    /// Lets a connection go on that has been `idle` for so long, or gives it a place in the line and returns `false`.
-    pub fn enter(&mut self, id: ClientId, idle: Duration, now: Instant, waker: &Waker) -> bool {
+    /// Lets a connection go on that has been `idle`, or gives it a place in the line and returns `false`.
+    pub fn enter(&mut self, id: ClientId, idle: Idle, now: Instant, waker: &Waker) -> bool {
         if self.needs_round() {
             let (since, waker) = (now, waker.clone());
             self.waiting.insert(id, Waiting { since, idle, waker });
-            self.by_arrival.insert((since, id));
-            self.by_idle_time.insert((idle, id));
+            self.by_due.insert((since + idle.patience, id));
+            self.by_idle_time.insert((idle.time, id));
             return false;
         }
         self.debt += PRICE;
@@ -73,9 +83,16 @@ impl Herd {
         self.wake_some();
     }
 
-    /// Wakes the connections of the next round.
+    /// Wakes the connections of the next round, and all whose patience is over.
     pub fn begin_round(&mut self, now: Instant) {
-        let waited = self.by_arrival.first().map(|(since, _)| now - *since);
+        while let Some(&(due, id)) = self.by_due.first()
+            && due <= now
+            && let Some(waker) = self.take(id)
+        {
+            waker.wake();
+        }
+        let first = self.by_due.first().and_then(|(_, id)| self.waiting.get(id));
+        let waited = first.map(|it| now - it.since);
         self.urgency = waited.unwrap_or_default().div_duration_f32(URGENCY) as usize;
         self.debt = 0;
         self.wake_some();
@@ -93,12 +110,16 @@ impl Herd {
     fn take_next(&mut self) -> Option<Waker> {
         let id = match self.turns {
             0 => self.by_idle_time.first()?.1,
-            _ => self.by_arrival.first()?.1,
+            _ => self.by_due.first()?.1,
         };
         self.turns = (self.turns + 1) % BY_IDLE_TIME;
+        self.take(id)
+    }
+
+    fn take(&mut self, id: ClientId) -> Option<Waker> {
         let next = self.waiting.remove(&id)?;
-        self.by_arrival.remove(&(next.since, id));
-        self.by_idle_time.remove(&(next.idle, id));
+        self.by_due.remove(&(next.since + next.idle.patience, id));
+        self.by_idle_time.remove(&(next.idle.time, id));
         Some(next.waker)
     }
 }
@@ -108,7 +129,10 @@ mod tests {
     use super::*;
 
     const SIZE: u32 = 1000;
-    const IDLE: Duration = Duration::from_secs(10);
+    const IDLE: Idle = Idle {
+        time: Duration::from_secs(10),
+        patience: Duration::from_secs(1),
+    };
 
     /// Returns a herd, and the time at which it has woken up.
     fn woken() -> (Herd, Instant) {
@@ -137,7 +161,8 @@ mod tests {
         let (mut herd, since) = woken();
         let (later, now) = ((SIZE..2 * SIZE).map(ClientId), since + URGENCY / 2);
         for id in later.clone() {
-            herd.enter(id, IDLE / 2, now, Waker::noop());
+            let time = IDLE.time / 2;
+            herd.enter(id, Idle { time, ..IDLE }, now, Waker::noop());
         }
         herd.begin_round(now);
         assert_eq!(later.filter(|id| !herd.holds(*id)).count(), 4);
@@ -149,7 +174,19 @@ mod tests {
         let (mut herd, since) = woken();
         herd.begin_round(since + URGENCY * 3);
         assert_eq!(first_in_line(&herd), Some(16 + 4 * 16));
-        herd.begin_round(since + Duration::from_secs(8));
+    }
+
+    #[test]
+    fn no_connection_waits_beyond_its_patience() {
+        let (mut herd, since) = woken();
+        let (mut hurried, patience) = ((SIZE..2 * SIZE).map(ClientId), IDLE.patience / 10);
+        for id in hurried.clone() {
+            herd.enter(id, Idle { patience, ..IDLE }, since, Waker::noop());
+        }
+        herd.begin_round(since + patience);
+        assert!(!hurried.any(|id| herd.holds(id)));
+        assert_eq!(first_in_line(&herd), Some(32));
+        herd.begin_round(since + IDLE.patience);
         assert_eq!(first_in_line(&herd), None);
     }
 

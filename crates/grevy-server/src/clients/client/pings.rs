@@ -22,7 +22,7 @@ const MOST: usize = 8;
 /// Bytes that each look may receive, however short memory is.
 const SPARE: usize = 256;
 /// Longest time between two looks. A Java client may send a ping only two seconds before it gives up.
-const RAREST: Duration = Duration::from_millis(1500);
+pub(super) const RAREST: Duration = Duration::from_millis(1500);
 /// The time of the next look for a connection that is not behind with its requests.
 pub(super) const NO_LOOK: u64 = 0;
 
@@ -148,7 +148,7 @@ impl Client {
 }
 
 /// The time between two looks, by the session's timeout. Leaves room for a late timer, and for kazoo's early time-outs.
-fn interval(timeout: Duration) -> Duration {
+pub(super) fn interval(timeout: Duration) -> Duration {
     (timeout / 8).clamp(Duration::from_millis(10), RAREST)
 }
 

@@ -2,7 +2,7 @@
 
 use super::frames::{CONNECT_LIMIT, Most, Next, has_whole_frame, takes_frames, unfinished};
 use super::{Client, Protocol, Sent, Wire, pings, replies};
-use crate::clients::busy::{Busyness, Handled, REST, TRIAL};
+use crate::clients::busy::{Busyness, Handled, TRIAL};
 use crate::clients::shared::Shared;
 use crate::clients::word::{Parsed, Word};
 use crate::clients::workers::Accepted;
@@ -151,7 +151,7 @@ impl Serve {
             };
         }
         let mut busyness = self.busyness;
-        busyness.wake_up(client.id, cx.waker(), || self.idle_time(cx));
+        busyness.wake_up(client.id, cx.waker(), || self.idle(cx));
         self.busyness = busyness;
         let turn = self.busyness.poll_turn(client.id, cx);
         client
@@ -173,22 +173,6 @@ impl Serve {
         self.count_received();
         self.busyness.end_turn(before);
         served.map(drop)
-    }
-
-    /// The time for which the connection has been idle, if that is a [`REST`] or more. Beginnings and ends count as idle for ever,
-    /// so that they pass nobody.
-    fn idle_time(&self, cx: &mut Context<'_>) -> Option<Duration> {
-        let client = &*self.client;
-        match self.state {
-            _ if self.unhandled.is_some() || self.is_away => None,
-            State::Fresh if client.wire().tls.is_none() => {
-                // The first turn only asks the reactor for bytes.
-                let has_bytes = client.socket.poll_read_ready(cx).is_ready();
-                has_bytes.then_some(Duration::MAX)
-            }
-            State::Draining => client.idle_time(REST).map(|_| Duration::MAX),
-            _ => client.idle_time(REST),
-        }
     }
 
     fn poll_serve(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
