@@ -397,10 +397,10 @@ mod tests {
         let cx = Context::from_waker(Waker::noop());
         let mut all = [Busyness::default(); 100];
         let mut shake_hands = |(busyness, id): (&mut Busyness, u32)| {
+            // The limit for handshakes holds even if the herd's line lets everybody through.
+            BUSY_LINE.with_borrow_mut(|busy| busy.herd = Herd::default());
             // A handshake that has to wait has not been received, so its connection looks idle.
-            if busyness.standing != Standing::Quiet {
-                busyness.wake_up(ClientId(id), cx.waker(), || Some(IDLE));
-            }
+            busyness.wake_up(ClientId(id), cx.waker(), || Some(IDLE));
             busyness.poll_turn(ClientId(id), &cx).is_ready() && busyness.may_shake_hands()
         };
         let at_once = [(); 2].map(|()| {

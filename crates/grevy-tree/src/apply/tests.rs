@@ -60,14 +60,18 @@ fn set_acl(path: &'static str, name: &'static str, version: i32) -> Txn<'static>
     })
 }
 
-fn apply(tree: &mut Tree, zxid: i64, session: i64, txn: &Txn) -> (Applied, Vec<String>) {
-    let header = TxnHeader {
+fn header_of(zxid: i64, session: i64, txn: &Txn) -> TxnHeader {
+    TxnHeader {
         session: SessionId(session),
         cxid: Xid(1),
         zxid: Zxid(zxid),
         time: 1000 + zxid,
         op: txn.op().wire(),
-    };
+    }
+}
+
+fn apply(tree: &mut Tree, zxid: i64, session: i64, txn: &Txn) -> (Applied, Vec<String>) {
+    let header = header_of(zxid, session, txn);
     let mut told = Vec::new();
     let applied = tree.apply(&header, txn, &mut |change| {
         let of = |list: &[Acl]| list.first().map(|acl| acl.id.id.clone().into_owned());
@@ -476,13 +480,7 @@ fn a_half_applied_transaction_tells_what_it_has_left_alone() {
         delete("/d/e"),
         create("/a/b", PERSISTENT),
     ]);
-    let header = TxnHeader {
-        session: SessionId(5),
-        cxid: Xid(1),
-        zxid: Zxid(6),
-        time: 1006,
-        op: txn.op().wire(),
-    };
+    let header = header_of(6, 5, &txn);
     let mut progress = Progress::default();
     let mut slices = 0;
     while tree
@@ -518,13 +516,7 @@ fn a_slice_deletes_few_znodes_with_very_long_paths() {
     all.extend(paths.iter().map(|path| create(path, EPHEMERAL)));
     apply_all(&mut tree, &all);
     let txn = Txn::CloseSession(None);
-    let header = TxnHeader {
-        session: SessionId(5),
-        cxid: Xid(1),
-        zxid: Zxid(9),
-        time: 1009,
-        op: txn.op().wire(),
-    };
+    let header = header_of(9, 5, &txn);
     let mut progress = Progress::default();
     for (left, result) in [(2, None), (0, Some(Applied::Done))] {
         let applied = tree.apply_slice(&header, &txn, &mut progress, 100, &mut |_| {});
@@ -542,13 +534,7 @@ fn all_znodes_of_a_closed_session_are_deleted_in_slices() {
         apply_all(&mut tree, &all);
         let listed = paths[..listed].iter().map(|path| (*path).into());
         let txn = Txn::CloseSession(Some(listed.collect()));
-        let header = TxnHeader {
-            session: SessionId(5),
-            cxid: Xid(1),
-            zxid: Zxid(9),
-            time: 1009,
-            op: txn.op().wire(),
-        };
+        let header = header_of(9, 5, &txn);
         let mut progress = Progress::default();
         let mut deleted = Vec::new();
         let mut is_over = false;
@@ -583,13 +569,7 @@ fn a_full_slice_ends_after_each_part_unless_an_access_control_list_changes() {
         let mut all = vec![Txn::CreateSession(30_000)];
         all.extend(paths.map(|path| create(path, EPHEMERAL)));
         apply_all(&mut tree, &all);
-        let header = TxnHeader {
-            session: SessionId(5),
-            cxid: Xid(1),
-            zxid: Zxid(9),
-            time: 1009,
-            op: txn.op().wire(),
-        };
+        let header = header_of(9, 5, &txn);
         let mut progress = Progress::default();
         for &left in expected {
             let applied =
