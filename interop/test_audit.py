@@ -68,7 +68,7 @@ def test_lines_are_those_of_zookeeper(new_server):
     lines = {}
     for kind in ("java", "grevy"):
         server = new_server(properties={f"zookeeper.{name}": value for name, value in AUDIT.items()}, kind=kind)
-        server.start()
+        server.start().await_log("operation=serverStart")
         change_everything(server)
         server.stop()
         lines[kind] = audited(server)

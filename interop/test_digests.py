@@ -69,7 +69,7 @@ def test_leader_with_ascii_locale_keeps_its_followers(new_ensemble):
     # The server must also accept its data when it restarts.
     ensemble.stop(1)
     ensemble.start(1)
-    assert ensemble.log_says(1, "last digest takes paths as US-ASCII"), ensemble[1].log_tail()
+    ensemble.await_log(1, "last digest takes paths as US-ASCII")
     client.close()
 
 

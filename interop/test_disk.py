@@ -257,7 +257,8 @@ def test_incomplete_last_record_is_cut_and_logged(servers, grevy_only):
     logs.overwrite(newest, end, logs.record(logs.read(newest)[-1].entry)[:30])
     server.start()
     assert server.zxid() == zxid
-    told = [line for line in server.log.read_text().splitlines() if str(newest) in line and f"offset {end}" in line]
+    log = server.await_log(f"offset {end}")
+    told = [line for line in log.splitlines() if str(newest) in line and f"offset {end}" in line]
     assert told and "cut" in told[0], server.log_tail()
     client = resume_session(server.port, session)
     client.ok(Op.CREATE, records.create("/after", b""))
@@ -310,7 +311,7 @@ def test_damaged_snapshot_is_skipped(servers):
     contents.resume(server.port)
     contents.go_on()
     if server.kind == "grevy":
-        assert f"passed over {newest}" in server.log.read_text()
+        server.await_log(f"passed over {newest}")
 
 
 def test_second_server_on_same_directory_is_refused(servers, grevy_only):
@@ -326,15 +327,15 @@ def test_second_server_on_same_directory_is_refused(servers, grevy_only):
 
 def test_without_force_sync(servers, grevy_only):
     server = servers.start(config={"forceSync": "no"})
-    assert "forceSync" in server.log.read_text()
-    assert "power" in server.log.read_text()
+    server.await_log("forceSync")
+    server.await_log("power")
     contents = Contents(server.port)
     server = servers.take_over("kill", config={"forceSync": "no"})
     contents.resume(server.port)
     contents.go_on()
     # Turn syncs on again, and then switch to a Java server.
     server = servers.take_over("kill")
-    assert "forceSync" not in server.log.read_text()
+    assert "forceSync" not in server.await_log("writes are acknowledged")
     server = servers.take_over("kill", kind="java")
     contents.resume(server.port)
 
@@ -357,8 +358,8 @@ def test_full_disk_stops_all_writes(servers, grevy_only, disk):
         assert acknowledged
         # The server accepts no more writes, logs the reason, and fails health checks.
         assert server.alive()
-        wait_until(lambda: full.reason in server.log.read_text(), f"the log says {full.reason}")
-        assert "free space or repair" in server.log.read_text()
+        server.await_log(full.reason)
+        server.await_log("free space or repair")
         with Wire(server.port) as client:
             client.send_frame(records.connect(timeout=LONG))
             assert client.receive_end() == []
@@ -413,7 +414,7 @@ def test_restart_on_full_disk(servers, grevy_only, snapshots):
         assert_nothing_missing(server, acknowledged)
         open_session(server.port).ok(Op.CREATE, records.create("/after"))
         if snapshots > 1:
-            assert f"deleted {before[0]}: superseded by newer files, and the disk is full" in server.log.read_text()
+            server.await_log(f"deleted {before[0]}: superseded by newer files, and the disk is full")
             assert filler.exists()
         server.kill()
 
@@ -434,7 +435,7 @@ def test_snapshots_go_on_where_only_three_fit(servers, grevy_only):
             return len(seen) > 5
 
         wait_until(five, "there have been five snapshots besides the first", seconds=60)
-        assert "No space left on device" in server.log.read_text()
+        server.await_log("No space left on device")
         client.close()
 
 

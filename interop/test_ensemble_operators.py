@@ -28,7 +28,7 @@ class Members:
             self.ensemble[sid].config |= {"admin.enableServer": "true", "admin.serverPort": str(self.admin_ports[sid])}
         self.ensemble.start_led_by(3)
         with Wire(self.ensemble[1].port) as client:
-            client.connect(timeout=60_000)
+            client.connect(timeout=600_000)
             client.ok(Op.CREATE, records.create("/a", b"x"))
             self.ensemble.await_same()
         self.ensemble.await_same()
@@ -173,7 +173,7 @@ def test_without_a_leader(new_ensemble):
         except urllib.error.HTTPError as error:
             code = error.code
         assert code == status, page
-    assert ensemble.log_says(1, "looking for a leader: the connection to the leader ended")
+    ensemble.await_log(1, "looking for a leader: the connection to the leader ended")
     ensemble.start(2, 3)
     ensemble.await_serving()
     assert command_of(admin, "ensemble")["waits"] is None

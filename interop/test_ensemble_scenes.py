@@ -135,7 +135,7 @@ def test_data_that_the_others_do_not_have_can_be_had_from_its_copy(new_ensemble,
         shutil.copytree(ensemble[sid].data / "version-2", tmp_path / str(sid))
     ensemble.start(1, 2, 3)
     create(open_session(ensemble.port(3)), "/old", 5)
-    ensemble.await_same()
+    ensemble.await_same_on_disk()
     ensemble.kill(1, 2, 3)
     for sid in (1, 2):
         shutil.rmtree(ensemble[sid].data / "version-2")
@@ -152,7 +152,7 @@ def test_data_that_the_others_do_not_have_can_be_had_from_its_copy(new_ensemble,
     assert names(ensemble.port(3)) == {"early-0"} | {f"new-{number}" for number in range(5)}
 
     # The command that the log names, but for the port.
-    said = re.search(r"export from it, run: grevy server 2182 (\S+)", ensemble[3].log.read_text())
+    said = re.search(r"export from it, run: grevy server 2182 (\S+)", ensemble.await_log(3, "export from it"))
     assert said, ensemble[3].log_tail()
     copy = new_server(CONFIG, data=Path(said[1])).start()
     assert names(copy.port) == {"early-0"} | {f"old-{number}" for number in range(5)}
@@ -197,7 +197,7 @@ def test_server_with_failed_sync_stops_serving(new_ensemble, who, tmp_path):
             shutil.rmtree(ensemble[failing].folder / "archive")
         ensemble.start()
         load.progress()
-    assert ensemble.log_says(failing, "Input/output error"), ensemble[failing].log_tail()
+    ensemble.await_log(failing, "Input/output error")
     load.judge()
 
 
@@ -210,7 +210,7 @@ def test_server_with_full_disk_rejoins_when_there_is_room(new_ensemble, new_serv
             for number in range(12):
                 client.ok(Op.CREATE, records.create(f"/large-{number}", bytes(100_000)))
             ensemble.await_no_mode(1)
-            assert ensemble.log_says(1, full.reason)
+            ensemble.await_log(1, full.reason)
             load.progress(400)
             full.make_room()
             if ensemble.kind(1) == "java":
@@ -301,14 +301,13 @@ def test_garbage_at_the_quorum_port(unharmed, case):
 def refused(ensemble, ports, data):
     """Sends data to the ports. The servers must close the connection, log the reason and use little memory."""
     before = memory(ensemble)
-    told = {sid: len(server.log.read_bytes()) for sid, server in ensemble.servers.items()}
+    said = [log_from_now(server) for server in ensemble.servers.values()]
     for port in ports:
         for _ in range(2):
             say(port, data)
     assert memory(ensemble) - before < 50 << 20
     if ensemble.kind(1) == "grevy":
-        said = "".join(server.log.read_bytes()[told[sid] :].decode() for sid, server in ensemble.servers.items())
-        assert "127.0.0.1:" in said, f"nothing in the log about it: {said}"
+        wait_until(lambda: any("127.0.0.1:" in lines() for lines in said), "a log names the sender")
 
 
 def test_truncated_frames(unharmed):
@@ -374,6 +373,7 @@ def test_data_of_another_ensemble_is_not_used(new_ensemble, network, tmp_path, w
     config = CONFIG | {"initLimit": "100", "syncLimit": "50"}
     ensemble = new_ensemble("own", beside, "own", config=config, network=network).start_led_by(2)
     create(open_session(ensemble.port(3)), "/of-the-other", writes)
+    ensemble.await_same_on_disk()
     ensemble.kill(*ensemble.ids)
     shutil.move(ensemble[3].data / "version-2", tmp_path / "of-the-other")
     for name in ("acceptedEpoch", "currentEpoch"):

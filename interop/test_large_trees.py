@@ -78,7 +78,7 @@ def test_a_snapshot_replaces_a_large_tree_without_memory_for_both(large):
     large.stop(1)
     write_more_than_the_leader_remembers(large)
     large.start(1).await_same()
-    assert large.log_says(1, FREED)
+    large.await_log(1, FREED)
     assert memory(large[1], "VmHWM") < 1.8 * TREE
     assert not (large[1].data / "set-aside").exists()
     with connected(large.port(1)) as wire:
@@ -95,7 +95,8 @@ def test_a_killed_leader_takes_back_its_last_write_without_memory_for_two_trees(
         wait_until(lambda: any(b"/never-agreed" in it.read_bytes() for it in logs("log.*")), "the write is logged")
         large.kill(1, 2, 3)
     large.start(1, 3).start(2).await_same()
-    assert large.log_says(2, how) and large.log_says(2, FREED)
+    large.await_log(2, how)
+    large.await_log(2, FREED)
     assert memory(large[2], "VmHWM") < 1.8 * TREE
     with connected(large.port(2)) as wire:
         assert lacks(wire, "/never-agreed") and not lacks(wire, f"/{COUNT - 1}")
@@ -107,7 +108,7 @@ def test_a_snapshot_that_is_loaded_from_its_file_has_the_leaders_tree(new_ensemb
     ensemble.stop(1)
     write_more_than_the_leader_remembers(ensemble)
     ensemble.start(1).await_same()
-    assert ensemble.log_says(1, FREED)
+    ensemble.await_log(1, FREED)
     assert ensemble.tree_differences() == []
     ensemble.kill(1)
     ensemble.start(1).await_same()
@@ -136,7 +137,7 @@ def test_a_snapshot_that_cannot_be_loaded_leaves_the_files_as_they_were(new_ense
     assert list(folder.glob("snapshot.*")) == []
     shutil.move(moved, snapshot)
     ensemble.start(1).await_same()
-    assert ensemble.log_says(1, f"recovered {COUNT // 10 + 5} znodes")
+    ensemble.await_log(1, f"recovered {COUNT // 10 + 5} znodes")
 
 
 @pytest.fixture
@@ -159,7 +160,7 @@ def loading(new_ensemble, slow_disk):
 
 def test_a_leader_waits_for_a_load_that_advances(loading):
     loading.await_serving(1, seconds=60)
-    assert loading.log_says(1, "s without a leader: it takes over")
+    loading.await_log(1, "s without a leader: it takes over")
     assert not loading.log_says(3, "nothing was heard for")
 
 
@@ -175,7 +176,7 @@ def test_a_server_that_stops_during_a_load_keeps_its_files_and_joins_later(loadi
         wire.ok(Op.CREATE, records.create("/behind-the-snapshot"))
     loading[1].process.terminate()
     assert loading[1].process.wait(60) == 0
-    assert loading.log_says(1, "gave up loading the leader's snapshot")
+    loading.await_log(1, "gave up loading the leader's snapshot")
     slow_disk.heal()
     loading.start(1).await_same()
     assert loading.tree_differences() == []

@@ -152,6 +152,7 @@ def test_client_of_a_new_java_leader_can_move_before_the_first_write(new_ensembl
     ensemble.await_same()
     ensemble.kill(3)
     assert ensemble.await_leader(among=[1, 2]) == 2
+    ensemble.await_serving(1, 2)
 
     def zxid_at(sid, seen):
         with Wire(ensemble.port(sid)) as wire:

@@ -110,7 +110,7 @@ def test_check_says_where_it_looked_for_a_missing_file(tmp_path):
 def test_unknown_settings_give_warnings(new_server):
     server = new_server({"ticktime": "3", "nobody.knows": "1", "txnLogSizeLimitInKB": "4"})
     server.properties = {"zookeeper.snapCont": "7", "foreign": "1"}
-    server.start()
+    server.start().stop()
     log = server.log.read_text()
     for text in [
         "ticktime: is unknown and has no effect; did you mean tickTime?",
@@ -143,6 +143,7 @@ def test_arguments_override_the_configuration(new_server):
     for asked, granted in [(60_000, 7000), (100, 6500)]:
         with Wire(server.port) as client:
             assert client.connect(timeout=asked).timeout == granted
+    server.stop()
     warned = [line for line in server.log.read_text().splitlines() if "-Xmx1000m" in line]
     assert len(warned) == 1 and "options for a Java program are ignored" in warned[0]
 

@@ -23,7 +23,7 @@ def ensemble(request, new_ensemble):
     await_quorum(ensemble)
     with open_session(ensemble.port(2)) as client:
         client.ok(Op.CREATE, records.create("/before", b"kept"))
-    ensemble.await_same()
+    ensemble.await_same_on_disk()
     return ensemble
 
 

@@ -56,7 +56,7 @@ def test_a_server_joins_although_the_snapshots_of_its_leader_stand_still(new_ens
         for _ in range(40):
             writer.ok(Op.SET_DATA, records.set_data("/"))
     ensemble.start(4)
-    assert ensemble.log_says(2, "has finished no write of a snapshot")
+    ensemble.await_log(2, "has finished no write of a snapshot")
     assert "has finished no write" in ensemble[2].ask("srvr")
     shim.heal()
     assert ensemble.await_mode(2) == "follower"

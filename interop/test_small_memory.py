@@ -111,7 +111,8 @@ def test_a_report_on_more_watches_than_fit_into_memory_is_refused(server):
 def test_a_size_without_its_unit_is_ignored_with_a_warning(new_server):
     server = new_server(kind="grevy")
     server.environment = {"GREVY_MEMORY": "512"}
-    assert server.start().log_tail().count('ignoring GREVY_MEMORY="512"') == 1
+    server.start().stop()
+    assert server.log_tail().count('ignoring GREVY_MEMORY="512"') == 1
 
 
 @pytest.mark.timeout(300)

@@ -122,6 +122,8 @@ def test_a_leader_that_stood_still_says_so_when_it_loses_its_followers(new_ensem
     ensemble = new_ensemble(*THREE, config=QUICK).start()
     leader = ensemble.await_leader()
     ensemble.await_serving()
+    for sid in ensemble.ids:
+        ensemble.await_log(sid, "without a leader")
     said = log_from_now(ensemble[leader])
     other = log_from_now(ensemble[leader % 3 + 1])
     with frozen(ensemble[leader]):

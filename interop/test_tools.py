@@ -30,7 +30,7 @@ def ok(*arguments, server=None) -> str:
 @pytest.fixture
 def used(new_server):
     """A stopped server with several snapshots, on which znodes were created, changed and deleted."""
-    server = new_server({"snapCount": "20", "4lw.commands.whitelist": "*"}).start()
+    server = new_server({"snapCount": "20", "autopurge.purgeInterval": "0", "4lw.commands.whitelist": "*"}).start()
     for turn in range(12):
         ok("create", f"/app/{turn}", "x" * turn, "--parents", server=server)
         ok("set", f"/app/{turn}", "changed", server=server)

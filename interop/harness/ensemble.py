@@ -1,7 +1,7 @@
 """Ensembles of Grevy and Java servers, each in its own process."""
 
 
-from . import fourletter
+from . import fourletter, logs
 from .network import Network
 from .ports import free_port
 from .trees import SUPER_DIGEST, Changed, differences, walk
@@ -224,11 +224,17 @@ class Ensemble:
         first, *others = self.ids
         return [f"{sid} and {first}: {line}" for sid in others for line in differences(trees[first], trees[sid])]
 
+    def await_same_on_disk(self) -> None:
+        """Like `await_same`, before a kill. A server outside the quorum may apply a transaction before logging it."""
+        zxid = self.await_same()
+        folders = [server.data for server in self.servers.values()]
+        wait_for_servers(lambda: all(logs.reaches(data, zxid) for data in folders), f"{self} has logged {zxid:#x}")
+
     def log_says(self, sid: int, text: str) -> bool:
         return text in self.servers[sid].log.read_text(errors="replace")
 
-    def await_log(self, sid: int, text: str) -> None:
-        wait_until(lambda: self.log_says(sid, text), f"server {sid} of {self} logs {text!r}")
+    def await_log(self, sid: int, text: str) -> str:
+        return self.servers[sid].await_log(text)
 
     def __repr__(self) -> str:
         return "ensemble of " + ", ".join(f"{sid} {server.kind}" for sid, server in self.servers.items())

@@ -42,6 +42,15 @@ def read(log: Path) -> list[Record]:
     return found
 
 
+def reaches(data: Path, zxid: int) -> bool:
+    """Whether a running server has logged this transaction, or a later one."""
+    try:
+        return any(found.zxid >= zxid for log in (data / "version-2").glob("log.*") for found in read(log))
+    except (AssertionError, FileNotFoundError):
+        # The server is writing or purging a log just now.
+        return False
+
+
 def record(entry: bytes) -> bytes:
     """Returns an entry as it is written to a log: with checksum, length and end mark."""
     return struct.pack(">qi", zlib.adler32(entry), len(entry)) + entry + _END_MARK

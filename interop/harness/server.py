@@ -11,7 +11,7 @@ from .jvm import SERVER_MAIN, java
 from .paths import REPOSITORY
 from .ports import free_port
 from .versions import released_binary
-from .waiting import wait_for_servers
+from .waiting import wait_for_servers, wait_until
 
 DEFAULTS = {
     "tickTime": "2000",
@@ -122,6 +122,11 @@ class Server:
     def zxid(self) -> int:
         """Returns the zxid of the last transaction that the server applied."""
         return int(fourletter.fields(self.ask("srvr"), ": ")["Zxid"], 16)
+
+    def await_log(self, text: str) -> str:
+        """Returns the whole log once it has the text. A line can come later than a client sees its cause."""
+        wait_until(lambda: text in self.log.read_text(errors="replace"), f"{self} logs {text!r}")
+        return self.log.read_text(errors="replace")
 
     def log_tail(self, lines: int = 40) -> str:
         if not self.log.exists():

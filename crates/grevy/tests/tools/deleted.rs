@@ -20,16 +20,6 @@ fn delete(server: &TestServer, prefixes: &[&str]) {
     }
 }
 
-/// Waits until the log of the server has this text.
-fn wait_for(server: &TestServer, text: &str) {
-    let end = Instant::now() + PATIENCE;
-    let log = server.directory.join("server.log");
-    while !fs::read_to_string(&log).is_ok_and(|log| log.contains(text)) {
-        assert!(Instant::now() < end, "no {text:?}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
-
 /// Creates `/before` and `/after`, and deletes the directory of the snapshots in between. The log has
 /// one of its own.
 fn delete_snapshots(name: &str) -> TestServer {
@@ -47,7 +37,7 @@ fn delete_snapshots(name: &str) -> TestServer {
 #[test]
 fn a_deleted_directory_of_snapshots_is_written_anew() {
     let mut server = delete_snapshots("deleted-directory");
-    wait_for(&server, "all data is on the disk again");
+    server.await_log("all data is on the disk again");
     server.ok(&["create", "/after", "x"]);
     server.kill();
     server.restart();
@@ -92,10 +82,7 @@ fn a_backup_in_place_of_the_directory_stays_as_it_is() {
     server.ok(&["create", "/after", "x"]);
     fs::rename(&data, directory.join("old")).expect("it is there");
     fs::rename(&backup, &data).expect("it is there");
-    wait_for(
-        &server,
-        "is not the directory any more that this server began with",
-    );
+    server.await_log("is not the directory any more that this server began with");
     server = TestServer::start(server.stop(), "");
     assert_eq!(server.ok(&["ls", "/"]), "before\nzookeeper\n");
 }
@@ -146,7 +133,7 @@ fn an_older_log_that_no_snapshot_covers_is_written_anew() {
         if stops {
             server = TestServer::start(server.stop(), "");
         } else {
-            wait_for(&server, "all data is on the disk again");
+            server.await_log("all data is on the disk again");
             server.kill();
             server.restart();
         }
@@ -164,7 +151,7 @@ fn deleted_files_are_written_anew_from_memory() {
         let mut server = TestServer::new(&format!("deleted-{name}"));
         server.ok(&["create", "/before", "x"]);
         delete(&server, prefixes);
-        wait_for(&server, "all data is on the disk again");
+        server.await_log("all data is on the disk again");
         server.ok(&["create", "/after", "x"]);
         server.kill();
         server.restart();

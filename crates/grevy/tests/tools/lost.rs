@@ -94,8 +94,7 @@ fn an_ensemble_goes_on_without_servers_that_are_lost_for_good() {
         let back = &mut servers[size - 1];
         back.restart();
         wait_until_says(back, "its ensemble has other data");
-        let log = fs::read_to_string(back.directory.join("server.log")).expect("its log");
-        assert!(log.contains("move the folder version-2 out"), "{log}");
+        back.await_log("move the folder version-2 out");
         back.kill();
         empty(back);
         back.restart();

@@ -177,7 +177,7 @@ fn files_to_purge_are_shown_first() {
 
 #[test]
 fn a_missing_chroot_is_named() {
-    let server = TestServer::new("mistakes-chroot");
+    let server = TestServer::new("mistakes-missing-chroot");
     let missing = format!("{}/none", server.address);
     for arguments in [
         &["ls"][..],

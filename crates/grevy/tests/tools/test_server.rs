@@ -73,6 +73,16 @@ impl TestServer {
         }
     }
 
+    /// Waits until the server's log has this text.
+    pub fn await_log(&self, text: &str) {
+        let end = Instant::now() + PATIENCE;
+        let log = self.directory.join("server.log");
+        while !fs::read_to_string(&log).is_ok_and(|log| log.contains(text)) {
+            assert!(Instant::now() < end, "no {text:?} in {}", log.display());
+            std::thread::sleep(Duration::from_millis(50));
+        }
+    }
+
     /// Returns the data directory.
     pub fn data(&self) -> PathBuf {
         self.directory.join("data")
