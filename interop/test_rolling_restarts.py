@@ -77,6 +77,23 @@ def test_an_idle_leader_must_not_stop_beside_a_frozen_follower(ensemble):
     wait_until(lambda: may_stop(ensemble[leader])[0], "the leader may stop again")
 
 
+def test_packets_that_were_under_way_do_not_let_a_leader_stop(new_ensemble, network):
+    config = {"admin.enableServer": "true", "syncLimit": "100"}
+    ensemble = new_ensemble("grevy", "grevy", "grevy", config=config, network=network)
+    for server in ensemble.servers.values():
+        server.config["admin.serverPort"] = str(free_port())
+    leader = ensemble.start().await_leader()
+    lost = leader % 3 + 1
+    network.delay(1, (lost, leader))
+    ensemble.await_same(leader, lost)
+    network.cut_one_way((leader, lost))
+    answer, reason = may_stop(ensemble[leader])
+    assert not answer
+    assert f"server {lost} does not serve (it does not answer)" in reason, reason
+    network.heal()
+    wait_until(lambda: may_stop(ensemble[leader])[0], "the leader may stop again")
+
+
 def test_no_follower_may_stop_beside_a_leader_whose_disk_stands_still(ensemble, tmp_path):
     shim = Shim(tmp_path)
     for sid in ensemble.ids:

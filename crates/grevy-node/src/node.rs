@@ -390,7 +390,7 @@ impl Node {
         self.peer.reset_observer_traffic();
     }
 
-    /// Pings a leader's learners now. The reports about their traffic show who answers.
+    /// Pings a leader's learners now. [`Peer::open_pings`] shows who answers.
     pub fn ping_learners(&mut self, now: Now) {
         self.peer.ping_learners();
         self.follow_up(now);

@@ -9,6 +9,7 @@ use grevy_proto::{ServerId, Zxid};
 use grevy_zab::LinkId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::ops::Range;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -18,6 +19,9 @@ const PATIENCE: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(50);
 /// The reason why a follower does not count yet.
 const SILENT: &str = "it does not answer";
+
+/// The numbers of the unanswered pings on each link.
+type Pings = BTreeMap<LinkId, Range<u64>>;
 
 /// A reason why the server should go on.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,13 +64,13 @@ impl fmt::Display for Obstacle {
 pub fn may_stop(parts: &Parts) -> Result<(), Obstacle> {
     let end = Instant::now() + PATIENCE;
     let mut goal = None;
-    let heard = ask_learners(parts);
+    let asked = ask_learners(parts);
     loop {
         let report = ensemble::report(parts).ok_or(Obstacle::Alone)?;
         if report.proposed.is_some() {
             return Err(Obstacle::Changing);
         }
-        let others = others(parts, &report, &heard);
+        let others = others(parts, &report, &asked);
         let zxids = others.values().filter_map(|zxid| zxid.as_ref().ok());
         let goal = *goal.get_or_insert_with(|| zxids.copied().fold(report.last, Zxid::max));
         let is_ready = |id: ServerId| matches!(others.get(&id), Some(Ok(zxid)) if *zxid >= goal);
@@ -92,24 +96,20 @@ pub fn may_stop(parts: &Parts) -> Result<(), Obstacle> {
     }
 }
 
-/// Pings the learners of a leader. Returns how many packets had come on each link before.
-fn ask_learners(parts: &Parts) -> BTreeMap<LinkId, u64> {
-    let learners = ensemble::report(parts)
-        .into_iter()
-        .flat_map(|it| it.learners);
-    let heard = learners.map(|learner| (learner.report.link, learner.report.traffic.received));
-    let heard = heard.collect();
+/// Pings the learners of a leader. Returns the pings that are open then.
+fn ask_learners(parts: &Parts) -> Pings {
     let now = parts.clock.now();
-    parts.driver.with_node(|node, _| node.ping_learners(now));
-    heard
+    parts.driver.with_node(|node, _| {
+        node.ping_learners(now);
+        node.peer().open_pings()
+    })
 }
 
-/// The last transaction of each other voter that serves, or the reason why a voter does not. `heard`: how many
-/// packets had come on each link before the question.
+/// The last transaction of each other voter that serves, or the reason why a voter does not.
 fn others(
     parts: &Parts,
     report: &EnsembleReport,
-    heard: &BTreeMap<LinkId, u64>,
+    asked: &Pings,
 ) -> BTreeMap<ServerId, Result<Zxid, String>> {
     if report.leader.is_none() {
         let answers = ask_all(parts, &report.membership, report.id).into_iter();
@@ -118,8 +118,12 @@ fn others(
             .collect();
     }
     // A leader knows what its followers have acknowledged. Without writes, that also holds for a frozen one.
+    // Only the answer to the new ping counts, because other packets may have been under way for long.
+    let open = parts.driver.look_at_node(|node| node.peer().open_pings());
     let learners = report.learners.iter().filter_map(|learner| {
-        let is_silent = heard.get(&learner.report.link) == Some(&learner.report.traffic.received);
+        let link = &learner.report.link;
+        let needed = asked.get(link).map_or(0, |asked| asked.end);
+        let is_silent = open.get(link).is_none_or(|open| open.start < needed);
         let zxid = match learner.report.phase {
             Phase::Broadcast if is_silent => Err(SILENT.to_owned()),
             Phase::Broadcast => Ok(learner.report.acked),

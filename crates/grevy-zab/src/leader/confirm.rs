@@ -9,7 +9,8 @@ use super::Leader;
 use crate::common::Common;
 use crate::output::LinkId;
 use crate::time::Time;
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
+use core::ops::Range;
 use grevy_proto::Zxid;
 use grevy_proto::quorum::Packet;
 
@@ -131,6 +132,13 @@ impl Leader {
                 Some(_) => {}
             }
         }
+    }
+
+    /// The numbers of the pings that each serving learner has yet to answer.
+    pub fn open_pings(&self) -> BTreeMap<LinkId, Range<u64>> {
+        let links = self.links.iter();
+        let open = links.filter_map(|(link, progress)| Some((*link, progress.open_pings()?)));
+        open.collect()
     }
 
     /// Pings every learner that takes pings.

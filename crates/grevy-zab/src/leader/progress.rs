@@ -4,6 +4,7 @@ use crate::history::LogEntry;
 use crate::peer::report::Traffic;
 use crate::time::Time;
 use alloc::collections::VecDeque;
+use core::ops::Range;
 use core::time::Duration;
 use grevy_proto::quorum::LearnerInfo;
 use grevy_proto::{ServerId, Zxid};
@@ -81,6 +82,8 @@ pub(crate) struct Progress {
     /// Rounds of the pings that it has not answered. Before UPTODATE, not every learner answers
     /// pings.
     pings: VecDeque<u64>,
+    /// Number of pings before these.
+    answers: u64,
     /// The round of the last ping that it answered.
     pub answered: u64,
     /// Traffic, for operators.
@@ -108,6 +111,7 @@ impl Progress {
             oldest: None,
             lag: Some(Duration::ZERO),
             pings: VecDeque::new(),
+            answers: 0,
             answered: 0,
             traffic: Traffic::since(now),
         }
@@ -171,7 +175,14 @@ impl Progress {
     pub fn ping_answered(&mut self) {
         if let Some(round) = self.pings.pop_front() {
             self.answered = round;
+            self.answers += 1;
         }
+    }
+
+    /// The numbers of the pings without an answer. `None` before UPTODATE.
+    pub fn open_pings(&self) -> Option<Range<u64>> {
+        let sent = self.answers + self.pings.len() as u64;
+        (self.stage == Stage::Serving).then_some(self.answers..sent)
     }
 
     pub fn proposed(&mut self, zxid: Zxid, now: Time) {

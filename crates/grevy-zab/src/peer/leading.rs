@@ -6,8 +6,10 @@ use crate::leader::{Leader, ProposeError};
 use crate::membership::EnsembleMembers;
 use crate::output::LinkId;
 use crate::time::Time;
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::Range;
 use grevy_proto::{Epoch, ServerId, Zxid};
 
 impl Peer {
@@ -81,10 +83,18 @@ impl Peer {
         }
     }
 
-    /// Pings a leader's learners now. The reports about their traffic show who answers.
+    /// Pings a leader's learners now. [`Peer::open_pings`] shows who answers.
     pub fn ping_learners(&mut self) {
         if let Role::Leading(leader) = &mut self.role {
             leader.ping(&mut self.common);
+        }
+    }
+
+    /// The numbers of the pings that each serving learner of a leader has yet to answer. Each link counts from 0.
+    pub fn open_pings(&self) -> BTreeMap<LinkId, Range<u64>> {
+        match &self.role {
+            Role::Leading(leader) => leader.open_pings(),
+            _ => BTreeMap::new(),
         }
     }
 
