@@ -10,6 +10,7 @@
 //! Work is estimated from bytes, because a clock would also count waits for locks and for the processor. Its unit is
 //! about half a microsecond.
 
+use super::active_herd::{ActiveHerd, CALM};
 use super::fair_line::FairLine;
 use super::herd::{Herd, Idle};
 use crate::time_slice;
@@ -56,8 +57,10 @@ thread_local! {
 struct BusyLine {
     /// The connections, each with the work of its last turn.
     line: FairLine<(ClientId, usize, Waker)>,
+    /// The connections in this line and in that of the active herd.
     waiting: HashSet<ClientId>,
     herd: Herd,
+    active_herd: ActiveHerd,
     /// Work for busy connections in this round.
     for_busy: usize,
     /// Work for quiet connections while busy ones waited in this round.
@@ -89,15 +92,30 @@ impl BusyLine {
         Standing::InLine
     }
 
+    /// Like [`BusyLine::enter`], for a quiet member of the active herd.
+    fn enter_with_herd(&mut self, id: ClientId, work: usize, waker: &Waker) -> Standing {
+        if self.active_herd.enter(id, Instant::now(), waker) {
+            return self.enter(id, work, waker);
+        }
+        self.waiting.insert(id);
+        self.ask_for_round();
+        Standing::InHerd
+    }
+
     /// Lets a connection go on that has been idle, or gives it a place in the herd's line.
-    fn wake_up(&mut self, id: ClientId, idle: Idle, waker: &Waker) -> Standing {
-        let goes_on = self.herd.enter(id, idle, Instant::now(), waker);
+    fn wake_up(&mut self, id: ClientId, idle: Idle, waker: &Waker) -> Busyness {
+        let now = Instant::now();
+        let goes_on = self.herd.enter(id, idle, now, waker);
         if self.herd.needs_round() {
             self.ask_for_round();
         }
-        match goes_on {
-            true => Standing::Quiet,
-            false => Standing::InHerd,
+        Busyness {
+            work: 0,
+            standing: match goes_on {
+                true => Standing::Quiet,
+                false => Standing::InHerd,
+            },
+            is_member: self.active_herd.wake_up(now),
         }
     }
 
@@ -116,7 +134,8 @@ impl BusyLine {
     }
 
     fn poll_filled(&mut self, cx: &Context<'_>) -> Poll<()> {
-        if !self.line.is_empty() || self.unforeseen >= ROUND || self.herd.needs_round() {
+        let has_herd = self.herd.needs_round() || self.active_herd.needs_round();
+        if !self.line.is_empty() || self.unforeseen >= ROUND || has_herd {
             return Poll::Ready(());
         }
         self.idle = Some(cx.waker().clone());
@@ -129,7 +148,12 @@ impl BusyLine {
         let most = std::mem::take(&mut self.for_quiet).max(ROUND);
         self.for_busy = 0;
         self.unforeseen = 0;
-        self.herd.begin_round(Instant::now());
+        let now = Instant::now();
+        self.herd.begin_round(now);
+        for (id, waker) in self.active_herd.begin_round(now) {
+            self.waiting.remove(&id);
+            waker.wake();
+        }
         while self.for_busy < most
             && let Some((id, work, waker)) = self.line.pop()
         {
@@ -144,7 +168,10 @@ impl BusyLine {
 pub async fn keep_serving() {
     loop {
         std::future::poll_fn(|cx| BUSY_LINE.with_borrow_mut(|busy| busy.poll_filled(cx))).await;
-        time_slice::give_way();
+        // An active herd's rounds are so short that offering the processor would slow it down by a tenth.
+        if BUSY_LINE.with_borrow(|busy| !busy.line.is_empty() || !busy.active_herd.needs_round()) {
+            time_slice::give_way();
+        }
         // The reactor looks for new requests before this task goes on.
         tokio::task::yield_now().await;
         BUSY_LINE.with_borrow_mut(BusyLine::begin_round);
@@ -176,7 +203,7 @@ enum Standing {
     Outgrown,
     Busy,
     InLine,
-    /// Has woken up together with many others, and waits in their line.
+    /// Has woken up together with many others, and waits in one of their two lines.
     InHerd,
 }
 
@@ -215,6 +242,8 @@ pub struct Busyness {
     /// Work in the present or last turn.
     work: u16,
     standing: Standing,
+    /// Whether the connection belongs to the [`ActiveHerd`].
+    is_member: bool,
 }
 
 impl Busyness {
@@ -228,11 +257,18 @@ impl Busyness {
 
     /// Waits for the connection's turn. Returns the state to pass to [`Busyness::end_turn`].
     pub fn poll_turn(&mut self, id: ClientId, cx: &Context<'_>) -> Poll<Self> {
+        let work = usize::from(self.work);
         self.standing = BUSY_LINE.with_borrow_mut(|busy| match self.standing {
             Standing::InLine if busy.waiting.contains(&id) => Standing::InLine,
             Standing::InLine => Standing::Busy,
-            Standing::InHerd if busy.herd.holds(id) => Standing::InHerd,
-            _ => busy.enter(id, self.work.into(), cx.waker()),
+            Standing::InHerd if busy.herd.holds(id) || busy.waiting.contains(&id) => {
+                Standing::InHerd
+            }
+            Standing::InHerd => busy.enter(id, work, cx.waker()),
+            _ if self.is_member && (1..BUSY).contains(&work) => {
+                busy.enter_with_herd(id, work, cx.waker())
+            }
+            _ => busy.enter(id, work, cx.waker()),
         });
         match self.standing {
             Standing::InLine | Standing::InHerd => Poll::Pending,
@@ -251,9 +287,12 @@ impl Busyness {
             if work >= BUSY && self.standing == Standing::Quiet {
                 busy.was_busy(work);
             }
+            self.is_member &= !busy.active_herd.has_ended();
             let was_active = before.work > 0;
-            if was_active {
+            let took_herds_turn = self.is_member && self.standing != Standing::Busy;
+            if was_active && !took_herds_turn {
                 busy.herd.was_passed(work + CALLS);
+                busy.active_herd.was_passed();
             }
         });
     }
@@ -270,8 +309,10 @@ impl Busyness {
             Standing::InLine | Standing::InHerd | Standing::Outgrown
         );
         if !has_more && let Some(idle) = idle() {
-            self.work = 0;
-            self.standing = BUSY_LINE.with_borrow_mut(|busy| busy.wake_up(id, idle, waker));
+            // The clients of a herd may be as busy as the server, and late with their next requests.
+            let stays = self.is_member && idle.time < CALM;
+            *self = BUSY_LINE.with_borrow_mut(|busy| busy.wake_up(id, idle, waker));
+            self.is_member |= stays;
         }
     }
 
@@ -332,198 +373,4 @@ impl Busyness {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use std::sync::Arc;
-    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-
-    const IDLE: Idle = Idle {
-        time: REST,
-        patience: Duration::from_secs(60),
-    };
-
-    /// Waits for a turn, and handles so many bytes in it.
-    async fn turn(busyness: &mut Busyness, id: u32, bytes: usize) {
-        let before = std::future::poll_fn(|cx| busyness.poll_turn(ClientId(id), cx)).await;
-        busyness.handled(reads(bytes));
-        busyness.end_turn(before);
-    }
-
-    fn reads(bytes: usize) -> Handled {
-        Handled {
-            bytes,
-            ..Handled::default()
-        }
-    }
-
-    /// Whether a new connection would be on trial.
-    async fn is_trial_next() -> bool {
-        let mut busyness = Busyness::default();
-        std::future::poll_fn(|cx| busyness.poll_turn(ClientId(u32::MAX), cx)).await;
-        busyness.is_on_trial()
-    }
-
-    #[tokio::test]
-    async fn quiet_connections_are_on_trial_after_unforeseen_work_until_the_next_round() {
-        tokio::spawn(keep_serving());
-        for id in 0..100 {
-            turn(&mut Busyness::default(), id, 30).await;
-        }
-        assert!(!is_trial_next().await);
-        turn(&mut Busyness::default(), 0, ROUND * HANDLED).await;
-        assert!(is_trial_next().await);
-        for _ in 0..3 {
-            tokio::task::yield_now().await;
-        }
-        assert!(!is_trial_next().await);
-    }
-
-    #[tokio::test]
-    async fn a_busy_connection_that_has_rested_does_not_wait_in_line() {
-        tokio::spawn(keep_serving());
-        until(&crowd(0..100, ROUND * HANDLED), 300).await;
-        let cx = Context::from_waker(Waker::noop());
-        for has_rested in [true, false] {
-            let mut busyness = Busyness::default();
-            turn(&mut busyness, 100, ROUND * HANDLED).await;
-            busyness.wake_up(ClientId(100), cx.waker(), || has_rested.then_some(IDLE));
-            let turn = busyness.poll_turn(ClientId(100), &cx);
-            assert_eq!(turn.is_ready(), has_rested);
-        }
-    }
-
-    #[tokio::test]
-    async fn handshakes_that_come_together_wait_in_line() {
-        let cx = Context::from_waker(Waker::noop());
-        let mut all = [Busyness::default(); 100];
-        let mut shake_hands = |(busyness, id): (&mut Busyness, u32)| {
-            // The limit for handshakes holds even if the herd's line lets everybody through.
-            BUSY_LINE.with_borrow_mut(|busy| busy.herd = Herd::default());
-            // A handshake that has to wait has not been received, so its connection looks idle.
-            busyness.wake_up(ClientId(id), cx.waker(), || Some(IDLE));
-            busyness.poll_turn(ClientId(id), &cx).is_ready() && busyness.may_shake_hands()
-        };
-        let at_once = [(); 2].map(|()| {
-            let each = all.iter_mut().zip(0..).map(&mut shake_hands);
-            each.filter(|is_done| *is_done).count()
-        });
-        assert_eq!(at_once, [2, 2]);
-        let in_line = all.iter().filter(|it| it.standing == Standing::InLine);
-        assert_eq!(in_line.count(), 96);
-    }
-
-    #[tokio::test]
-    async fn an_active_connection_does_not_wait_for_thousands_that_wake_up_together() {
-        tokio::spawn(keep_serving());
-        let served = Arc::new(AtomicUsize::new(0));
-        for (id, served) in (0..5000).zip(std::iter::repeat(served.clone())) {
-            let mut busyness = Busyness::default();
-            tokio::spawn(std::future::poll_fn(move |cx| {
-                busyness.wake_up(ClientId(id), cx.waker(), || Some(IDLE));
-                let turn = busyness.poll_turn(ClientId(id), cx);
-                turn.map(|_| served.fetch_add(1, Relaxed))
-            }));
-        }
-        until(&crowd(5000..5001, 30), 3).await;
-        assert!(served.load(Relaxed) < 2500);
-        until(&served, 5000).await;
-    }
-
-    #[test]
-    fn ends_that_come_together_wait_in_line_and_keep_up_with_newcomers() {
-        let cx = Context::from_waker(Waker::noop());
-        let mut open: Vec<_> = (0..500)
-            .map(|id| (ClientId(id), Busyness::default()))
-            .collect();
-        let mut end_some = || {
-            let before = open.len();
-            open.retain_mut(|(id, it)| !(it.poll_turn(*id, &cx).is_ready() && it.may_end()));
-            before - open.len()
-        };
-        assert_eq!([(); 3].map(|()| end_some()), [16, 16, 0]);
-        for _ in 0..100 {
-            Busyness::of_newcomer();
-        }
-        BUSY_LINE.with_borrow_mut(BusyLine::begin_round);
-        assert_eq!(end_some(), 100);
-    }
-
-    #[tokio::test]
-    async fn a_quiet_connection_does_not_wait_for_the_cleaning_up_after_many_others() {
-        tokio::spawn(keep_serving());
-        let steps = Arc::new(AtomicUsize::new(0));
-        for (id, steps) in (0..200).zip(std::iter::repeat(steps.clone())) {
-            tokio::spawn(clean_up(ClientId(id), move || {
-                steps.fetch_add(1, Relaxed);
-                false
-            }));
-        }
-        until(&crowd(200..201, 30), 10).await;
-        assert!(steps.load(Relaxed) < 200);
-        until(&steps, 200).await;
-        let mut left = 0..100;
-        clean_up(ClientId(0), || left.next().is_some()).await;
-        assert!(left.is_empty());
-    }
-
-    #[test]
-    fn work_that_waits_is_estimated_from_the_requests_before() {
-        let with_long_answer = Handled {
-            answered: 9 * TRANSFERRED,
-            ..reads(HANDLED)
-        };
-        let samples = [reads(0), reads(HANDLED), with_long_answer];
-        assert_eq!(samples.map(|it| it.work_for(5 * HANDLED)), [5, 5, 50]);
-    }
-
-    /// Starts connections that always have so many bytes to handle. Returns the count of their turns.
-    fn crowd(ids: std::ops::Range<u32>, bytes: usize) -> Arc<AtomicUsize> {
-        let turns = Arc::new(AtomicUsize::new(0));
-        for (id, turns) in ids.zip(std::iter::repeat(turns.clone())) {
-            tokio::spawn(async move {
-                let mut busyness = Busyness::default();
-                loop {
-                    turn(&mut busyness, id, bytes).await;
-                    turns.fetch_add(1, Relaxed);
-                    // A task is also woken when there is nothing to do.
-                    turn(&mut busyness, id, 0).await;
-                    tokio::task::yield_now().await;
-                }
-            });
-        }
-        turns
-    }
-
-    async fn until(turns: &AtomicUsize, count: usize) {
-        while turns.load(Relaxed) < count {
-            tokio::task::yield_now().await;
-        }
-    }
-
-    #[tokio::test]
-    async fn a_quiet_connection_does_not_wait_for_all_busy_ones() {
-        tokio::spawn(keep_serving());
-        let busy = crowd(0..100, ROUND * HANDLED);
-        until(&busy, 300).await;
-        let before = busy.load(Relaxed);
-        until(&crowd(100..101, 30), 100).await;
-        assert!(busy.load(Relaxed) - before <= 200);
-    }
-
-    #[tokio::test]
-    async fn a_connection_with_huge_requests_waits_for_few_turns_of_each_other_one() {
-        tokio::spawn(keep_serving());
-        let others = crowd(0..50, BUSY * HANDLED);
-        until(&crowd(50..51, 4_000_000), 10).await;
-        assert!(others.load(Relaxed) < 10 * 50 * 2 * ROUND / BUSY);
-    }
-
-    #[tokio::test]
-    async fn a_crowd_of_quiet_connections_leaves_busy_ones_their_share() {
-        tokio::spawn(keep_serving());
-        let (busy, quiet) = (crowd(0..20, ROUND * HANDLED), crowd(20..1020, 30));
-        until(&busy, 500).await;
-        let (for_busy, for_quiet) = (500 * 2 * ROUND, quiet.load(Relaxed) * 2 * CALLS);
-        assert!(for_quiet < 3 * for_busy, "{for_quiet} to {for_busy}");
-    }
-}
+mod tests;

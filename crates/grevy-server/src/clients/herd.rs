@@ -4,8 +4,8 @@
 //! but a request behind them all would wait for a quarter of a second. Beyond the first few, these connections therefore
 //! wait in a line before their sockets are read. Joining that line takes no call of the system.
 //!
-//! Other clients that have been idle look the same, and join the line, too. Mostly they have been idle for a shorter time
-//! than the herd, so some turns go by that time.
+//! Other clients that have been idle look the same, and join the line, too. Mostly they are new, or have been idle for
+//! another time than the herd. Some turns therefore go round the idle times, however many connections have each.
 
 use grevy_node::ClientId;
 use hashbrown::HashMap;
@@ -19,8 +19,10 @@ const AT_ONCE: usize = 16;
 const PRICE: usize = 32;
 /// After this wait the price is a half, after twice as long a third, and so on.
 const URGENCY: Duration = Duration::from_millis(250);
-/// One of so many turns goes to the connection with the shortest idle time.
+/// One of so many turns goes by idle time.
 const BY_IDLE_TIME: usize = 4;
+/// Idle times are alike if they differ by less than this part.
+const ALIKE: u32 = 4;
 
 /// A connection that wakes up.
 #[derive(Debug, Clone, Copy)]
@@ -38,8 +40,10 @@ pub(super) struct Herd {
     /// The connections by the end of their patience.
     by_due: BTreeSet<(Instant, ClientId)>,
     by_idle_time: BTreeSet<(Duration, ClientId)>,
-    /// Turns since the last one for the shortest idle time.
+    /// Turns since the last one by idle time.
     turns: usize,
+    /// The shortest idle time for the next such turn.
+    next_idle_time: Duration,
     /// The price of the connections that went on in this round, less others' work since then.
     debt: usize,
     /// The wait of the first connection at the beginning of this round, in multiples of [`URGENCY`].
@@ -109,11 +113,20 @@ impl Herd {
 
     fn take_next(&mut self) -> Option<Waker> {
         let id = match self.turns {
-            0 => self.by_idle_time.first()?.1,
+            0 => self.next_by_idle_time()?,
             _ => self.by_due.first()?.1,
         };
         self.turns = (self.turns + 1) % BY_IDLE_TIME;
         self.take(id)
+    }
+
+    fn next_by_idle_time(&mut self) -> Option<ClientId> {
+        let mut longer = self
+            .by_idle_time
+            .range((self.next_idle_time, ClientId(0))..);
+        let &(time, id) = longer.next().or(self.by_idle_time.first())?;
+        self.next_idle_time = time.checked_add(time / ALIKE).unwrap_or_default();
+        Some(id)
     }
 
     fn take(&mut self, id: ClientId) -> Option<Waker> {
@@ -157,16 +170,17 @@ mod tests {
     }
 
     #[test]
-    fn connections_with_shorter_idle_times_pass_the_herd_without_stopping_it() {
-        let (mut herd, since) = woken();
-        let (later, now) = ((SIZE..2 * SIZE).map(ClientId), since + URGENCY / 2);
-        for id in later.clone() {
-            let time = IDLE.time / 2;
-            herd.enter(id, Idle { time, ..IDLE }, now, Waker::noop());
+    fn connections_with_other_idle_times_pass_the_herd_without_stopping_it() {
+        for time in [IDLE.time / 2, IDLE.time * 2, Duration::MAX] {
+            let (mut herd, since) = woken();
+            let (later, now) = ((SIZE..2 * SIZE).map(ClientId), since + URGENCY / 2);
+            for id in later.clone() {
+                herd.enter(id, Idle { time, ..IDLE }, now, Waker::noop());
+            }
+            herd.begin_round(now);
+            assert_eq!(later.filter(|id| !herd.holds(*id)).count(), 2);
+            assert_eq!(first_in_line(&herd), Some(16 + 14));
         }
-        herd.begin_round(now);
-        assert_eq!(later.filter(|id| !herd.holds(*id)).count(), 4);
-        assert_eq!(first_in_line(&herd), Some(16 + 12));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Serves clients: from the port where they connect to the thread that answers them.
 
+mod active_herd;
 pub mod address;
 pub mod answering;
 pub mod backlog;

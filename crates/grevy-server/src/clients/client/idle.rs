@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use std::task::Context;
 use std::time::Duration;
 
-/// A connection that begins or ends. It passes no others.
+/// A connection that begins or ends. All these share one idle time.
 const WITHOUT_SESSION: Idle = Idle {
     time: Duration::MAX,
     patience: pings::RAREST,

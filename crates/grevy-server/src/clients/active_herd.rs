@@ -1,0 +1,148 @@
+//! Keeps a [herd](super::herd) behind other connections when it goes on sending.
+//!
+//! Clients that wake up together often send several requests, one after another. Each connection is quiet, but a request
+//! behind them all would wait for a tenth of a second. These connections therefore stay *members* of their herd, and take
+//! turns in a line. Others, which were active before or wake up later, wait only for one round of members.
+
+use grevy_node::ClientId;
+use std::collections::VecDeque;
+use std::task::Waker;
+use std::time::{Duration, Instant};
+
+/// Fewest turns for members in each of the worker's [rounds](super::busy).
+const AT_ONCE: usize = 32;
+/// Turns for members for each turn of another quiet connection. The line thus adds at most a quarter to a member's wait.
+const SHARE: usize = 4;
+/// After this wait, a round has twice [`AT_ONCE`] turns, after twice as long three times as many, and so on.
+const URGENCY: Duration = Duration::from_millis(200);
+/// Connections wake up together if they do so more often than this.
+const GAP: Duration = Duration::from_millis(1);
+/// Connections that wake up at the same instant without becoming members.
+const FIRST: u32 = 16;
+/// Longest pause within the waking of one herd.
+const PAUSE: Duration = Duration::from_millis(100);
+/// A line of this length would keep others waiting for some milliseconds.
+const LONG: usize = 256;
+/// A herd ends after so long without new members and without a [`LONG`] line.
+pub const CALM: Duration = Duration::from_secs(1);
+
+/// The members of one worker's herd that have further requests.
+#[derive(Debug, Default)]
+pub(super) struct ActiveHerd {
+    /// The members that wait, each with the time at which it came.
+    line: VecDeque<(ClientId, Waker, Instant)>,
+    /// Turns for members in this round.
+    turns: usize,
+    /// Turns for other quiet connections while members waited in this round.
+    passed: usize,
+    /// The time by which all connections would have woken up, with a [`GAP`] between each two.
+    all_awake: Option<Instant>,
+    /// The time at which the herd ends if all stays calm. `None` if there is no herd.
+    end: Option<Instant>,
+}
+
+impl ActiveHerd {
+    /// Counts a connection that wakes up. Returns whether the connection is a member.
+    pub fn wake_up(&mut self, now: Instant) -> bool {
+        let before = self.all_awake.unwrap_or(now).clamp(now, now + PAUSE);
+        self.all_awake = Some(before + GAP);
+        let is_member = before - now >= GAP * FIRST;
+        if is_member {
+            // A small group must not be taken for a part of the next herd.
+            let calm = if before - now < PAUSE { PAUSE } else { CALM };
+            self.end = self.end.max(Some(now + calm));
+        }
+        is_member
+    }
+
+    /// Whether former members are like all other connections.
+    pub fn has_ended(&self) -> bool {
+        self.end.is_none()
+    }
+
+    /// Gives a member its turn, or gives it a place in the line and returns `false`.
+    pub fn enter(&mut self, id: ClientId, now: Instant, waker: &Waker) -> bool {
+        let goes_on = self.line.is_empty() && self.turns < AT_ONCE;
+        match goes_on {
+            true => self.turns += 1,
+            false => self.line.push_back((id, waker.clone(), now)),
+        }
+        goes_on
+    }
+
+    /// Whether members wait.
+    pub fn needs_round(&self) -> bool {
+        !self.line.is_empty()
+    }
+
+    /// Counts a turn of another quiet connection.
+    pub fn was_passed(&mut self) {
+        self.passed += usize::from(self.needs_round());
+    }
+
+    /// Takes the members of the next round out of the line.
+    pub fn begin_round(&mut self, now: Instant) -> impl Iterator<Item = (ClientId, Waker)> {
+        self.end = match self.line.len() {
+            LONG.. => Some(now + CALM),
+            _ => self.end.filter(|end| now < *end),
+        };
+        let waited = self.line.front().map(|(_, _, since)| now - *since);
+        let urgency = waited.unwrap_or_default().div_duration_f32(URGENCY) as usize;
+        let share = SHARE * std::mem::take(&mut self.passed);
+        self.turns = share.max(AT_ONCE * (1 + urgency)).min(self.line.len());
+        let members = self.line.drain(..self.turns);
+        members.map(|(id, waker, _)| (id, waker))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a herd of which each member has a further request, and the time at which all have woken up.
+    fn active(size: u32) -> (ActiveHerd, Instant) {
+        let (mut herd, now) = (ActiveHerd::default(), Instant::now());
+        for id in 0..size {
+            assert_eq!(herd.wake_up(now), id >= FIRST);
+            assert_eq!(herd.enter(ClientId(id), now, Waker::noop()), id < 32);
+        }
+        (herd, now)
+    }
+
+    #[test]
+    fn connections_that_wake_up_one_by_one_are_no_members() {
+        let (mut herd, since) = active(5000);
+        assert!(!(0..1000).any(|n| herd.wake_up(since + PAUSE + GAP * n)));
+    }
+
+    #[test]
+    fn members_take_turns_in_their_order() {
+        let (mut herd, since) = active(100);
+        for expected in [32..64, 64..96, 96..100] {
+            assert!(herd.begin_round(since).map(|(id, _)| id.0).eq(expected));
+        }
+        assert!(!herd.needs_round());
+    }
+
+    #[test]
+    fn rounds_grow_with_the_turns_of_others_and_with_the_wait() {
+        let (mut herd, since) = active(1000);
+        (0..100).for_each(|_| herd.was_passed());
+        let rounds = [since, since, since + URGENCY * 2].map(|now| herd.begin_round(now).count());
+        assert_eq!(rounds, [400, 32, 96]);
+    }
+
+    #[test]
+    fn a_herd_ends_unless_its_line_is_long() {
+        for (size, time, has_ended) in [
+            (50, PAUSE, true),
+            (200, PAUSE, false),
+            (200, CALM, true),
+            (1000, CALM, false),
+        ] {
+            let (mut herd, since) = active(size);
+            herd.begin_round(since + time).for_each(drop);
+            assert_eq!(herd.has_ended(), has_ended, "{size} after {time:?}");
+        }
+    }
+}
