@@ -3,19 +3,22 @@
 //! Clients that wake up together often send several requests, one after another. Each connection is quiet, but a request
 //! behind them all would wait for a tenth of a second. These connections therefore stay *members* of their herd, and take
 //! turns in a line. Others, which were active before or wake up later, wait only for one round of members.
+//!
+//! A client that wakes up at the same moment by chance is a member, too. Readers and writers have a line each, so that
+//! such a client waits only if it also does the same as the herd.
 
 use grevy_node::ClientId;
 use std::collections::VecDeque;
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
-/// Fewest turns for members in each of the worker's [rounds](super::busy).
+/// Fewest turns for a line in each of the worker's [rounds](super::busy).
 const AT_ONCE: usize = 32;
-/// Turns for members for each turn of another quiet connection. The line thus adds at most a quarter to a member's wait.
+/// Turns for a line for each turn of another active connection.
 const SHARE: usize = 4;
 /// After this wait, a round has twice [`AT_ONCE`] turns, after twice as long three times as many, and so on.
 const URGENCY: Duration = Duration::from_millis(200);
-/// Connections wake up together if they do so more often than this.
+/// Connections wake up together if they are less than this far apart, on average.
 const GAP: Duration = Duration::from_millis(1);
 /// Connections that wake up at the same instant without becoming members.
 const FIRST: u32 = 16;
@@ -29,16 +32,22 @@ pub const CALM: Duration = Duration::from_secs(1);
 /// The members of one worker's herd that have further requests.
 #[derive(Debug, Default)]
 pub(super) struct ActiveHerd {
-    /// The members that wait, each with the time at which it came.
-    line: VecDeque<(ClientId, Waker, Instant)>,
-    /// Turns for members in this round.
-    turns: usize,
-    /// Turns for other quiet connections while members waited in this round.
+    /// The lines of readers and of writers.
+    lines: [Line; 2],
+    /// Turns for other active connections while members waited in this round.
     passed: usize,
     /// The time by which all connections would have woken up, with a [`GAP`] between each two.
     all_awake: Option<Instant>,
     /// The time at which the herd ends if all stays calm. `None` if there is no herd.
     end: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+struct Line {
+    /// The members, each with the time at which it came.
+    waiting: VecDeque<(ClientId, Waker, Instant)>,
+    /// Turns in this round.
+    turns: usize,
 }
 
 impl ActiveHerd {
@@ -60,38 +69,45 @@ impl ActiveHerd {
         self.end.is_none()
     }
 
-    /// Gives a member its turn, or gives it a place in the line and returns `false`.
-    pub fn enter(&mut self, id: ClientId, now: Instant, waker: &Waker) -> bool {
-        let goes_on = self.line.is_empty() && self.turns < AT_ONCE;
+    /// Gives a member its turn, or gives it a place in its line and returns `false`.
+    pub fn enter(&mut self, id: ClientId, writes: bool, now: Instant, waker: &Waker) -> bool {
+        let line = &mut self.lines[usize::from(writes)];
+        let goes_on = line.waiting.is_empty() && line.turns < AT_ONCE;
         match goes_on {
-            true => self.turns += 1,
-            false => self.line.push_back((id, waker.clone(), now)),
+            true => line.turns += 1,
+            false => line.waiting.push_back((id, waker.clone(), now)),
         }
         goes_on
     }
 
     /// Whether members wait.
     pub fn needs_round(&self) -> bool {
-        !self.line.is_empty()
+        self.lines.iter().any(|line| !line.waiting.is_empty())
     }
 
-    /// Counts a turn of another quiet connection.
+    /// Counts a turn of another active connection.
     pub fn was_passed(&mut self) {
         self.passed += usize::from(self.needs_round());
     }
 
-    /// Takes the members of the next round out of the line.
-    pub fn begin_round(&mut self, now: Instant) -> impl Iterator<Item = (ClientId, Waker)> {
-        self.end = match self.line.len() {
-            LONG.. => Some(now + CALM),
-            _ => self.end.filter(|end| now < *end),
+    /// Takes the members of the next round: at `least` so many from each line.
+    pub fn begin_round(
+        &mut self,
+        least: usize,
+        now: Instant,
+    ) -> impl Iterator<Item = (ClientId, Waker)> {
+        self.end = match self.lines.iter().any(|line| line.waiting.len() >= LONG) {
+            true => Some(now + CALM),
+            false => self.end.filter(|end| now < *end),
         };
-        let waited = self.line.front().map(|(_, _, since)| now - *since);
-        let urgency = waited.unwrap_or_default().div_duration_f32(URGENCY) as usize;
-        let share = SHARE * std::mem::take(&mut self.passed);
-        self.turns = share.max(AT_ONCE * (1 + urgency)).min(self.line.len());
-        let members = self.line.drain(..self.turns);
-        members.map(|(id, waker, _)| (id, waker))
+        let least = least.max(SHARE * std::mem::take(&mut self.passed));
+        self.lines.iter_mut().flat_map(move |line| {
+            let waited = line.waiting.front().map(|(_, _, since)| now - *since);
+            let urgency = waited.unwrap_or_default().div_duration_f32(URGENCY) as usize;
+            line.turns = least.max(AT_ONCE * (1 + urgency)).min(line.waiting.len());
+            let members = line.waiting.drain(..line.turns);
+            members.map(|(id, waker, _)| (id, waker))
+        })
     }
 }
 
@@ -104,7 +120,7 @@ mod tests {
         let (mut herd, now) = (ActiveHerd::default(), Instant::now());
         for id in 0..size {
             assert_eq!(herd.wake_up(now), id >= FIRST);
-            assert_eq!(herd.enter(ClientId(id), now, Waker::noop()), id < 32);
+            assert_eq!(herd.enter(ClientId(id), true, now, Waker::noop()), id < 32);
         }
         (herd, now)
     }
@@ -119,7 +135,7 @@ mod tests {
     fn members_take_turns_in_their_order() {
         let (mut herd, since) = active(100);
         for expected in [32..64, 64..96, 96..100] {
-            assert!(herd.begin_round(since).map(|(id, _)| id.0).eq(expected));
+            assert!(herd.begin_round(0, since).map(|(id, _)| id.0).eq(expected));
         }
         assert!(!herd.needs_round());
     }
@@ -128,8 +144,10 @@ mod tests {
     fn rounds_grow_with_the_turns_of_others_and_with_the_wait() {
         let (mut herd, since) = active(1000);
         (0..100).for_each(|_| herd.was_passed());
-        let rounds = [since, since, since + URGENCY * 2].map(|now| herd.begin_round(now).count());
+        let rounds =
+            [since, since, since + URGENCY * 2].map(|now| herd.begin_round(0, now).count());
         assert_eq!(rounds, [400, 32, 96]);
+        assert_eq!(herd.begin_round(100, since).count(), 100);
     }
 
     #[test]
@@ -141,8 +159,14 @@ mod tests {
             (1000, CALM, false),
         ] {
             let (mut herd, since) = active(size);
-            herd.begin_round(since + time).for_each(drop);
+            herd.begin_round(0, since + time).for_each(drop);
             assert_eq!(herd.has_ended(), has_ended, "{size} after {time:?}");
         }
+    }
+
+    #[test]
+    fn a_member_that_reads_does_not_wait_for_those_that_write() {
+        let (mut herd, since) = active(1000);
+        assert!(herd.enter(ClientId(1000), false, since, Waker::noop()));
     }
 }

@@ -57,7 +57,7 @@ thread_local! {
 struct BusyLine {
     /// The connections, each with the work of its last turn.
     line: FairLine<(ClientId, usize, Waker)>,
-    /// The connections in this line and in that of the active herd.
+    /// The connections in this line and in those of the active herd.
     waiting: HashSet<ClientId>,
     herd: Herd,
     active_herd: ActiveHerd,
@@ -94,7 +94,9 @@ impl BusyLine {
 
     /// Like [`BusyLine::enter`], for a quiet member of the active herd.
     fn enter_with_herd(&mut self, id: ClientId, work: usize, waker: &Waker) -> Standing {
-        if self.active_herd.enter(id, Instant::now(), waker) {
+        // Larger reads count like a write.
+        let writes = work > SUBMITTED;
+        if self.active_herd.enter(id, writes, Instant::now(), waker) {
             return self.enter(id, work, waker);
         }
         self.waiting.insert(id);
@@ -103,7 +105,7 @@ impl BusyLine {
     }
 
     /// Lets a connection go on that has been idle, or gives it a place in the herd's line.
-    fn wake_up(&mut self, id: ClientId, idle: Idle, waker: &Waker) -> Busyness {
+    fn wake_up(&mut self, id: ClientId, idle: Idle, was_member: bool, waker: &Waker) -> Busyness {
         let now = Instant::now();
         let goes_on = self.herd.enter(id, idle, now, waker);
         if self.herd.needs_round() {
@@ -115,7 +117,8 @@ impl BusyLine {
                 true => Standing::Quiet,
                 false => Standing::InHerd,
             },
-            is_member: self.active_herd.wake_up(now),
+            // A herd's clients may be late with their next requests. Counting these again would make newcomers members.
+            is_member: was_member && idle.time < CALM || self.active_herd.wake_up(now),
         }
     }
 
@@ -150,7 +153,13 @@ impl BusyLine {
         self.unforeseen = 0;
         let now = Instant::now();
         self.herd.begin_round(now);
-        for (id, waker) in self.active_herd.begin_round(now) {
+        // Busy connections must not get more time than the whole herd.
+        let least = if self.line.is_empty() {
+            0
+        } else {
+            ROUND / CALLS
+        };
+        for (id, waker) in self.active_herd.begin_round(least, now) {
             self.waiting.remove(&id);
             waker.wake();
         }
@@ -203,7 +212,7 @@ enum Standing {
     Outgrown,
     Busy,
     InLine,
-    /// Has woken up together with many others, and waits in one of their two lines.
+    /// Has woken up together with many others, and waits in one of their lines.
     InHerd,
 }
 
@@ -309,10 +318,7 @@ impl Busyness {
             Standing::InLine | Standing::InHerd | Standing::Outgrown
         );
         if !has_more && let Some(idle) = idle() {
-            // The clients of a herd may be as busy as the server, and late with their next requests.
-            let stays = self.is_member && idle.time < CALM;
-            *self = BUSY_LINE.with_borrow_mut(|busy| busy.wake_up(id, idle, waker));
-            self.is_member |= stays;
+            *self = BUSY_LINE.with_borrow_mut(|busy| busy.wake_up(id, idle, self.is_member, waker));
         }
     }
 

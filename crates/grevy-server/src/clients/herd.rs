@@ -5,7 +5,7 @@
 //! wait in a line before their sockets are read. Joining that line takes no call of the system.
 //!
 //! Other clients that have been idle look the same, and join the line, too. Mostly they are new, or have been idle for
-//! another time than the herd. Some turns therefore go round the idle times, however many connections have each.
+//! another time than the herd. Some turns therefore rotate among groups with similar idle times, whatever their sizes.
 
 use grevy_node::ClientId;
 use hashbrown::HashMap;
@@ -19,8 +19,8 @@ const AT_ONCE: usize = 16;
 const PRICE: usize = 32;
 /// After this wait the price is a half, after twice as long a third, and so on.
 const URGENCY: Duration = Duration::from_millis(250);
-/// One of so many turns goes by idle time.
-const BY_IDLE_TIME: usize = 4;
+/// One of so many turns goes to the shortest idle time, and another one to the next group.
+const BY_IDLE_TIME: usize = 6;
 /// Idle times are alike if they differ by less than this part.
 const ALIKE: u32 = 4;
 
@@ -40,9 +40,9 @@ pub(super) struct Herd {
     /// The connections by the end of their patience.
     by_due: BTreeSet<(Instant, ClientId)>,
     by_idle_time: BTreeSet<(Duration, ClientId)>,
-    /// Turns since the last one by idle time.
+    /// Turns since the last one for the shortest idle time.
     turns: usize,
-    /// The shortest idle time for the next such turn.
+    /// The shortest idle time of the next group.
     next_idle_time: Duration,
     /// The price of the connections that went on in this round, less others' work since then.
     debt: usize,
@@ -113,7 +113,8 @@ impl Herd {
 
     fn take_next(&mut self) -> Option<Waker> {
         let id = match self.turns {
-            0 => self.next_by_idle_time()?,
+            0 => self.by_idle_time.first()?.1,
+            1 => self.next_by_idle_time()?,
             _ => self.by_due.first()?.1,
         };
         self.turns = (self.turns + 1) % BY_IDLE_TIME;
@@ -171,15 +172,15 @@ mod tests {
 
     #[test]
     fn connections_with_other_idle_times_pass_the_herd_without_stopping_it() {
-        for time in [IDLE.time / 2, IDLE.time * 2, Duration::MAX] {
+        for (time, turns) in [(IDLE.time / 2, 5), (IDLE.time * 2, 1), (Duration::MAX, 1)] {
             let (mut herd, since) = woken();
             let (later, now) = ((SIZE..2 * SIZE).map(ClientId), since + URGENCY / 2);
             for id in later.clone() {
                 herd.enter(id, Idle { time, ..IDLE }, now, Waker::noop());
             }
             herd.begin_round(now);
-            assert_eq!(later.filter(|id| !herd.holds(*id)).count(), 2);
-            assert_eq!(first_in_line(&herd), Some(16 + 14));
+            assert_eq!(later.filter(|id| !herd.holds(*id)).count(), turns);
+            assert_eq!(first_in_line(&herd), Some(32 - turns as u32));
         }
     }
 

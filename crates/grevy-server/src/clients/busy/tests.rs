@@ -107,6 +107,9 @@ async fn first_turn(busyness: &mut Busyness, id: u32) {
 async fn an_active_connection_does_not_wait_for_a_herd_that_goes_on_sending() {
     const SIZE: usize = 3000;
     tokio::spawn(keep_serving());
+    // The herd must not end if this thread stands still.
+    let later = Instant::now() + IDLE.patience;
+    BUSY_LINE.with_borrow_mut(|busy| while !busy.active_herd.wake_up(later) {});
     let [awake, turns] = [(); 2].map(|()| Arc::new(AtomicUsize::new(0)));
     for id in 0..SIZE as u32 {
         let (awake, turns) = (awake.clone(), turns.clone());
@@ -235,4 +238,14 @@ async fn a_crowd_of_quiet_connections_leaves_busy_ones_their_share() {
     until(&busy, 500).await;
     let (for_busy, for_quiet) = (500 * 2 * ROUND, quiet.load(Relaxed) * 2 * CALLS);
     assert!(for_quiet < 3 * for_busy, "{for_quiet} to {for_busy}");
+}
+
+#[test]
+fn members_that_are_late_do_not_make_a_newcomer_a_member() {
+    let mut busy = BusyLine::default();
+    for id in 0..=1000 {
+        let was_member = id < 1000;
+        let woken = busy.wake_up(ClientId(id), IDLE, was_member, Waker::noop());
+        assert_eq!(woken.is_member, was_member);
+    }
 }
