@@ -17,7 +17,6 @@ from harness.java import run_java
 from harness.kazoos import kazoo
 from harness.kerberos import REALM, SERVICE, Kdc, is_installed
 from harness.server import Server
-from harness.waiting import wait_until
 from test_secure_ensembles import SASL, lose_leaders
 
 pytestmark = pytest.mark.skipif(not is_installed(), reason="needs Debian's krb5-kdc, krb5-admin-server and krb5-user")
@@ -167,5 +166,5 @@ def test_servers_with_tickets(new_ensemble: Callable[..., Ensemble], kdc: Kdc) -
     ensemble.stop(outsider)
     ensemble[outsider].properties[LOGIN] = str(bad)
     ensemble.spawn(outsider)
-    wait_until(lambda: ensemble.log_says(2, "is no server of this ensemble"), "a server refuses somebody else's ticket")
+    ensemble.await_log(2, "is no server of this ensemble")
     assert ensemble.mode(outsider) is None

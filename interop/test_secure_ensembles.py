@@ -7,7 +7,6 @@ import pytest
 
 from harness.certificates import Certificates
 from harness.ensemble import Ensemble
-from harness.waiting import wait_until
 from histories.load import Load
 
 TLS = {"sslQuorum": "true"}
@@ -79,8 +78,8 @@ def test_sasl_between_servers(new_ensemble, tmp_path: Path) -> None:
     ensemble.stop(outsider)
     ensemble[outsider].properties["java.security.auth.login.config"] = str(bad)
     ensemble.spawn(outsider)
-    wait_until(lambda: ensemble.log_says(outsider, "refuses user"), "the server with a wrong password says so")
-    wait_until(lambda: ensemble.log_says(3, "wrong password for user"), "the other server says so, too")
+    ensemble.await_log(outsider, "refuses user")
+    ensemble.await_log(3, "wrong password for user")
     assert ensemble.mode(outsider) is None
 
 

@@ -79,7 +79,7 @@ def test_sockets_of_clients_that_do_not_read_stay_within_the_bound(server):
             for count in [1] * 70 + [5000]:
                 offer(crowd, request(Op.GET_DATA, get) * count)
                 reader.ok(Op.GET_DATA, get)
-            wait_until(lambda: BEYOND in server.log.read_text(), "the bound is reached")
+            server.await_log(BEYOND)
             wait_until(lambda: sum(in_sockets(server.port)) < 128 * MIB, "the sockets are within the bound")
             wait_until(lambda: 50 < percent_of_bound(server) <= 100, "only as many have gone as needed")
             idle.send_all(lambda number: request(Op.GET_DATA, get))

@@ -177,7 +177,7 @@ impl BusyLine {
 pub async fn keep_serving() {
     loop {
         std::future::poll_fn(|cx| BUSY_LINE.with_borrow_mut(|busy| busy.poll_filled(cx))).await;
-        // An active herd's rounds are so short that offering the processor would slow it down by a tenth.
+        // An active herd's rounds are so short that offering the processor would slow the herd down by a tenth.
         if BUSY_LINE.with_borrow(|busy| !busy.line.is_empty() || !busy.active_herd.needs_round()) {
             time_slice::give_way();
         }

@@ -21,7 +21,7 @@ const PRICE: usize = 32;
 const URGENCY: Duration = Duration::from_millis(250);
 /// One of so many turns goes to the shortest idle time, and another one to the next group.
 const BY_IDLE_TIME: usize = 6;
-/// Idle times are alike if they differ by less than this part.
+/// A group's idle times span its shortest one divided by this number.
 const ALIKE: u32 = 4;
 
 /// A connection that wakes up.
