@@ -1,6 +1,7 @@
 use super::*;
 use crate::Peer;
 use crate::output::LinkId;
+use crate::past::Past;
 use crate::testing::{
     agreed_member, at, empty_in, follower, incomplete, member, outputs, promise, promise_to, save,
     says,

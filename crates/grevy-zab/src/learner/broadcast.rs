@@ -1,0 +1,120 @@
+//! A learner appends, acknowledges and commits the leader's transactions.
+
+use super::{Learner, Phase};
+use crate::common::{Common, RoleEnded};
+use crate::history::{LogEntry, follows};
+use crate::output::Output;
+use crate::surplus::Surplus;
+use alloc::format;
+use alloc::sync::Arc;
+use grevy_proto::Zxid;
+use grevy_proto::quorum::Packet;
+
+/// Most transactions of one sync that a Grevy leader is told of one by one.
+const MOST_ACKS: usize = 1000;
+
+impl Learner {
+    /// Accepts a transaction, in its order.
+    pub(super) fn receive(
+        &mut self,
+        common: &mut Common,
+        zxid: Zxid,
+        entry: Arc<[u8]>,
+    ) -> Result<(), RoleEnded> {
+        let last = self.told(common);
+        // A leader may repeat itself; a repetition takes no effect.
+        if zxid <= last {
+            return Ok(());
+        }
+        if !follows(last, zxid) {
+            return Err(RoleEnded(format!(
+                "the leader sent transaction {zxid}, which does not follow {last}"
+            )));
+        }
+        // A leader proposes in its epoch only once it is established. Servers with such a proposal must know which configuration is in
+        // force, even if UPTODATE never comes.
+        if zxid.epoch() == self.epoch {
+            common.activate(self.committed_config());
+        }
+        match &mut self.snapshot {
+            Some(snapshot) => snapshot.behind.push(LogEntry { zxid, bytes: entry }),
+            None => self.append(common, zxid, entry)?,
+        }
+        Ok(())
+    }
+
+    pub(super) fn append(
+        &mut self,
+        common: &mut Common,
+        zxid: Zxid,
+        entry: Arc<[u8]>,
+    ) -> Result<(), RoleEnded> {
+        common
+            .history
+            .append(zxid, entry.clone())
+            .map_err(|hole| RoleEnded(format!("{hole}")))?;
+        self.unacknowledged.push_back(zxid);
+        self.unwritten.count(zxid, entry.len());
+        common.output(Output::Append { zxid, entry });
+        Ok(())
+    }
+
+    pub(super) fn handle_commit(
+        &mut self,
+        common: &mut Common,
+        zxid: Zxid,
+    ) -> Result<(), RoleEnded> {
+        if self.phase != Phase::Serving {
+            self.committed = zxid.max(self.committed);
+            return match self.phase {
+                // From NEWLEADER on, transactions pile up until the disk is done.
+                Phase::Settling | Phase::Entering => {
+                    self.unwritten.check_joining(common, self.committed)
+                }
+                _ => Ok(()),
+            };
+        }
+        if zxid <= common.history.committed() {
+            return Ok(());
+        }
+        let expected = common.history.next_after(common.history.committed());
+        if expected != Some(zxid) {
+            return Err(RoleEnded(format!(
+                "the leader committed {zxid}, but the next transaction is {}",
+                expected.map_or("none".into(), |zxid| format!("{zxid}"))
+            )));
+        }
+        self.unwritten.check(common)?;
+        common.commit(zxid);
+        Ok(())
+    }
+
+    /// Goes on when more of the log is durable.
+    pub fn log_synced(&mut self, common: &mut Common) {
+        self.unwritten.synced(common.durable);
+        self.settle(common);
+        self.acknowledge(common);
+    }
+
+    /// Acknowledges the durable transactions. A Java leader waits for each, and a Grevy leader gets only the
+    /// newest of a backlog. Until UPTODATE no leader waits for any.
+    pub(super) fn acknowledge(&mut self, common: &mut Common) {
+        let Some(link) = self.link.filter(|_| self.serves()) else {
+            return;
+        };
+        let waiting = &mut self.unacknowledged;
+        let durable = waiting.partition_point(|it| *it <= common.durable);
+        let implied = match common.leader_confirms && durable > MOST_ACKS {
+            true => durable - 1,
+            false => 0,
+        };
+        for zxid in waiting.drain(..durable).skip(implied) {
+            common.send(link, Packet::Ack(zxid));
+        }
+    }
+
+    /// Gives up the memory that a backlog has needed.
+    pub fn shrink(&mut self, surplus: &mut Surplus) {
+        surplus.take_from(&mut self.unacknowledged);
+    }
+}
