@@ -1,10 +1,11 @@
 //! Watches: the znodes that connections want to hear about. Source: `WatchManager`, `DataTree`.
 //!
-//! The Java server has one table for data watches and one for child watches. Here, one entry per
-//! watcher and path holds all watches of this watcher on this path, as bits. The caller that
-//! delivers an event checks whether its receiver may READ the znode.
+//! The Java server has one table for data watches and one for child watches. Here, each path
+//! is stored once, with all its watches. The caller that delivers an event checks whether its receiver
+//! may READ the znode.
 
 mod catch_up;
+mod crowd;
 mod forecast;
 mod leaving;
 mod memory;
@@ -13,6 +14,7 @@ mod pages;
 mod path;
 mod path_set;
 mod report;
+mod watcher_set;
 mod watches;
 
 pub use catch_up::CatchUp;
@@ -33,7 +35,6 @@ use merge::merge;
 use pages::PathId;
 use path::Paths;
 use path_set::PathSet;
-use watches::Watches;
 
 /// The id of a connection that watches. Once the connection has no watches left, the id may be
 /// reused for another connection.
@@ -255,9 +256,8 @@ impl WatchTable {
         let mut hearers = Vec::new();
         let mut lists = 0;
         for id in self.paths.recursive_above(path) {
-            let watches = self.paths.watches(id);
-            self.examined = self.examined.wrapping_add(watches.as_slice().len());
-            append_watchers(watches, RECURSIVE, &mut hearers);
+            let examined = self.paths.watches(id).append(RECURSIVE, &mut hearers);
+            self.examined = self.examined.wrapping_add(examined);
             lists += 1;
         }
         if let Some(id) = self.paths.find(path) {
@@ -282,39 +282,27 @@ impl WatchTable {
     /// Adds the path's watchers with a mode in `wanted` to `hearers`, and removes those of the
     /// watches that fire once. Returns whether there are such watchers.
     fn fire(&mut self, id: PathId, wanted: Modes, hearers: &mut Vec<WatcherId>) -> bool {
-        let watches = self.paths.watches(id);
-        if !watches.may_have(wanted) {
-            return false;
+        let before = hearers.len();
+        let examined = self.paths.watches(id).append(wanted, hearers);
+        self.examined = self.examined.wrapping_add(examined);
+        let has_fired = hearers.len() > before;
+        if has_fired {
+            self.spend(id, wanted & (DATA | CHILD));
         }
-        self.examined = self.examined.wrapping_add(watches.as_slice().len());
-        let found = append_watchers(watches, wanted, hearers);
-        let spent = found & (DATA | CHILD);
-        if spent != 0 {
-            self.spend(id, spent);
-        } else if found == 0 {
-            // The next change then knows at once that these watches are gone.
-            self.paths.watches_mut(id).drop_empty();
-        }
-        found != 0
+        has_fired
     }
 
     /// Removes the watches with a mode in `spent` from a path.
     fn spend(&mut self, id: PathId, spent: Modes) {
         let len = self.paths.path(id).len();
-        let watches = self.paths.watches_mut(id);
-        for watch in watches.as_mut_slice() {
-            let (old, new) = (watch.modes, watch.modes & !spent);
-            if new != old {
-                watch.modes = new;
-                self.in_data_table -= lost(old, new, IN_DATA_TABLE);
-                self.in_child_table -= lost(old, new, IN_CHILD_TABLE);
-                if new == 0 {
-                    self.entries -= 1;
-                    forget(&mut self.watchers, watch.watcher, id, len);
-                }
+        self.paths.watches_mut(id).take(spent, |watcher, old, new| {
+            self.in_data_table -= lost(old, new, IN_DATA_TABLE);
+            self.in_child_table -= lost(old, new, IN_CHILD_TABLE);
+            if new == 0 {
+                self.entries -= 1;
+                forget(&mut self.watchers, watcher, id, len);
             }
-        }
-        watches.drop_empty();
+        });
         self.paths.free_if_unwatched(id);
     }
 
@@ -337,24 +325,6 @@ impl WatchTable {
         let len = self.paths.path(id).len();
         forget(&mut self.watchers, watcher, id, len);
     }
-}
-
-/// Appends the watchers with a mode in `wanted`. Returns the modes in `wanted` that were found.
-fn append_watchers(watches: &Watches, wanted: Modes, hearers: &mut Vec<WatcherId>) -> Modes {
-    let watches = watches.as_slice();
-    let (count, found) = watches.iter().fold((0, 0), |(count, found), watch| {
-        let modes = watch.modes & wanted;
-        (count + usize::from(modes != 0), found | modes)
-    });
-    // Most often, all or none are wanted. Copying all needs no branch for each.
-    if count == watches.len() {
-        hearers.extend(watches.iter().map(|watch| watch.watcher));
-    } else if count > 0 {
-        hearers.reserve(count);
-        let wanted = watches.iter().filter(|watch| watch.modes & wanted != 0);
-        hearers.extend(wanted.map(|watch| watch.watcher));
-    }
-    found
 }
 
 /// Removes a path of `len` bytes from those of a watcher.

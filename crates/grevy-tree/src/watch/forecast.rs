@@ -1,13 +1,9 @@
 //! Tells ahead of a change how many events it will cause. Persistent and recursive watches count for each
 //! change. The others fire once, however many changes follow, so only crowds of them matter.
 
+use super::watches::{CROWD, Watches};
 use super::{CHILD, DATA, LONG_PATH, PathId, WatchTable, parent};
 use crate::change::ChangeKind;
-
-/// Number of watchers of one znode that are a crowd.
-const CROWD: usize = 64;
-/// Number of watchers by which a crowd is estimated.
-const SAMPLE: usize = 8;
 
 impl WatchTable {
     /// The number of persistent and recursive watches.
@@ -41,20 +37,15 @@ impl WatchTable {
         if !self.may_have_crowd() || path.len() > LONG_PATH {
             return 0;
         }
-        let watches = self
-            .paths
-            .find(path)
-            .map(|id| self.paths.watches(id).as_slice());
-        let Some(watches) = watches.filter(|watches| watches.len() >= CROWD) else {
+        let watches = self.paths.find(path).map(|id| self.paths.watches(id));
+        let Some(Watches::Crowd(crowd)) = watches else {
             return 0;
         };
         let wanted = match kind {
             ChangeKind::Deleted => DATA | CHILD,
             ChangeKind::Created | ChangeKind::DataChanged => DATA,
         };
-        let step = watches.len() / SAMPLE;
-        let sample = watches.iter().step_by(step).take(SAMPLE);
-        sample.filter(|watch| watch.modes & wanted != 0).count() * step
+        crowd.most_with(wanted)
     }
 
     /// Whether there are enough watchers for a [crowd](WatchTable::crowd_for).

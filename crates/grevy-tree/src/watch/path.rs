@@ -63,7 +63,7 @@ impl Paths {
     /// The watches under a number that may no longer be in use.
     pub(super) fn watches_if_any(&self, id: PathId) -> Option<&Watches> {
         let watches = self.pages.get(id).map(|entry| &entry.watches);
-        watches.filter(|watches| !watches.as_slice().is_empty())
+        watches.filter(|watches| !watches.is_empty())
     }
 
     pub(super) fn watches_mut(&mut self, id: PathId) -> &mut Watches {
@@ -114,7 +114,7 @@ impl Paths {
     }
 
     pub(super) fn free_if_unwatched(&mut self, id: PathId) {
-        if !self.watches(id).as_slice().is_empty() {
+        if !self.watches(id).is_empty() {
             return;
         }
         self.index.remove(self.pages.entry(id).hash, id.0);

@@ -1,7 +1,7 @@
 //! Reports for the commands `wchs`, `wchp` and `wchc`. As in the Java server, they cover only its
 //! table of data watches, without the watches of getChildren.
 
-use super::watches::{Watch, Watches};
+use super::watches::Watches;
 use super::{IN_DATA_TABLE, WatchTable, WatcherId};
 use alloc::vec::Vec;
 
@@ -43,9 +43,7 @@ impl WatchTable {
     fn report_places(&self, first: usize, count: usize) -> Option<WatchedPaths<'_>> {
         let paths = self.paths.slice(first, count)?;
         let of_path = |(path, watches): (_, &Watches)| {
-            let is_data = |watch: &&Watch| watch.modes & IN_DATA_TABLE != 0;
-            let watches = watches.as_slice().iter().filter(is_data);
-            let watchers: Vec<_> = watches.map(|watch| watch.watcher).collect();
+            let watchers = watches.watchers(IN_DATA_TABLE);
             (!watchers.is_empty()).then_some((path, watchers))
         };
         Some(paths.filter_map(of_path).collect())

@@ -35,15 +35,15 @@ fn content(table: &WatchTable) -> String {
     paths.sort_unstable_by_key(|(path, _)| *path);
     let mut content = Vec::new();
     for (path, watches) in paths {
-        for watch in watches.as_slice() {
+        for watcher in watches.watchers(ALL) {
             for (bit, name) in [
                 (DATA, "data"),
                 (CHILD, "child"),
                 (PERSISTENT, "persistent"),
                 (RECURSIVE, "recursive"),
             ] {
-                if watch.modes & bit != 0 {
-                    content.push(format!("{} {name} {path}", watch.watcher.0));
+                if watches.get(watcher) & bit != 0 {
+                    content.push(format!("{} {name} {path}", watcher.0));
                 }
             }
         }
@@ -463,7 +463,7 @@ fn reconnected_clients_get_missed_events_and_their_watches() {
 }
 
 #[test]
-fn a_change_does_not_look_at_watches_of_the_other_kind_again_and_again() {
+fn a_change_does_not_look_at_watches_of_the_other_kind() {
     let mut table = table("0 data /a");
     for watcher in (1..=1000).map(WatcherId) {
         table.add(watcher, "/a", WatchMode::Child);
@@ -474,7 +474,7 @@ fn a_change_does_not_look_at_watches_of_the_other_kind_again_and_again() {
             panic!("no event")
         });
     }
-    assert_eq!(table.examined(), 1001);
+    assert_eq!(table.examined(), 0);
     table.add(A, "/a", WatchMode::Data);
     let mut told = Vec::new();
     table.trigger(ChangeKind::DataChanged, "/a", &mut |watcher, _, _| {
@@ -490,4 +490,23 @@ fn a_watcher_of_several_ancestors_is_examined_for_each() {
         assert_eq!(watcher, A)
     });
     assert_eq!(table.examined(), 4);
+}
+
+#[test]
+fn one_watcher_among_a_crowd_of_another_kind_is_examined_alone() {
+    for (one, changed) in [
+        ("1 recursive /a", "/a/b"),
+        ("1 persistent /a", "/a"),
+        ("1 data /a", "/a"),
+    ] {
+        let mut table = table(one);
+        for watcher in (2..1000).map(WatcherId) {
+            table.add(watcher, "/a", WatchMode::Child);
+        }
+        let mut told = Vec::new();
+        table.trigger(ChangeKind::DataChanged, changed, &mut |watcher, _, _| {
+            told.push(watcher)
+        });
+        assert_eq!((&told[..], table.examined()), (&[A][..], 1), "{one}");
+    }
 }
