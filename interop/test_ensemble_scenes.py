@@ -437,15 +437,15 @@ def test_a_follower_that_stood_still_says_so_when_it_loses_its_leader(new_ensemb
     ensemble.await_serving()
 
 
-@pytest.mark.parametrize("memory", ["256M", "4G"])
-def test_a_survivor_far_behind_a_small_tree_keeps_its_clients(new_ensemble, memory):
-    """The follower lacks more than its socket holds, and more than the new leader has in memory."""
-    ensemble = new_ensemble("grevy", "grevy", "grevy", config=CONFIG | {"tickTime": "10000"})
+@pytest.mark.parametrize(("memory", "observers"), [("256M", []), ("4G", []), ("4G", [4])])
+def test_a_survivor_far_behind_a_small_tree_keeps_its_clients(new_ensemble, memory, observers):
+    """The learner lacks more than its socket holds, and more than the new leader has in memory."""
+    ensemble = new_ensemble(*["grevy"] * (3 + len(observers)), observers=observers, config=CONFIG | {"tickTime": "10000"})
     for server in ensemble.servers.values():
         server.environment = {"GREVY_MEMORY": memory}
     leader = ensemble.start().await_leader()
     ensemble.await_serving()
-    late = next(sid for sid in ensemble.ids if sid != leader)
+    late = next(sid for sid in observers or ensemble.ids if sid != leader)
     writer, held = (open_session(ensemble.port(sid)) for sid in (leader, late))
     create(writer, "/node", 1)
     ensemble.await_same()

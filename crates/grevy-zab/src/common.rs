@@ -150,12 +150,26 @@ impl Common {
     /// Longest wait for a step of agreeing on an epoch. These steps move no data, and `initLimit` may be hours. A leader may
     /// wait `syncLimit` for objections. The time doubles with each attempt that runs out, because disks or logins may be slow.
     pub fn agreement(&self) -> Duration {
-        const LEAST: Duration = Duration::from_secs(5);
-        let Timing { init, sync, .. } = self.timing;
-        let first = (sync + sync / 2).max(LEAST);
-        first
+        self.first_agreement()
             .saturating_mul(2u32.saturating_pow(self.overdue))
-            .min(init)
+            .min(self.timing.init)
+    }
+
+    fn first_agreement(&self) -> Duration {
+        const LEAST: Duration = Duration::from_secs(5);
+        (self.timing.sync + self.timing.sync / 2).max(LEAST)
+    }
+
+    /// Replaces `initLimit` for waits in which no data moves, and which do not grow with further attempts.
+    pub fn idle_init(&self) -> Duration {
+        const MOST: Duration = Duration::from_secs(60);
+        self.timing.init.min(MOST.max(self.first_agreement()))
+    }
+
+    /// Whether the other voters are a quorum, without those that are known to be gone.
+    pub fn may_do_without(&self, server: ServerId) -> bool {
+        self.members
+            .is_quorum(|other| other != server && self.connected.get(&other) != Some(&false))
     }
 
     /// Whether `server` has not shown itself as a Java server. A leader may be elected by the word of others, and be frozen by now.

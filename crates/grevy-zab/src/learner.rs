@@ -124,7 +124,11 @@ impl Learner {
         common.output(Output::Became(Part::Joining { leader }));
         // A frozen leader's system accepts the connection, but no handshake of TLS or SASL ends.
         let timeout = match common.may_be_grevy(master.unwrap_or(leader)) {
-            true => common.timing.connect.min(common.agreement()),
+            true => common
+                .timing
+                .connect
+                .min(common.agreement())
+                .min(common.idle_init()),
             false => common.timing.connect,
         };
         common.output(match master {

@@ -123,6 +123,8 @@ pub struct Peer {
     ways: Attempts,
     /// When this server served last.
     served_at: Time,
+    /// When a leader last broke off bringing this server up to date.
+    broken_off_at: Time,
     /// Messages of others since this server last looked for a leader.
     heard: Heard,
     /// Learners that connected before this server knew that it leads, each with its first packet.
@@ -294,6 +296,7 @@ impl Peer {
             seen_elsewhere: None,
             ways: Attempts::default(),
             served_at: Time(0),
+            broken_off_at: Time(0),
             heard: Heard::default(),
             parked: BTreeMap::new(),
             parked_observers: BTreeMap::new(),
@@ -402,6 +405,10 @@ impl Peer {
         if has_tried && !has_served && now - self.found_at >= self.common.agreement() {
             self.common.overdue += 1;
         }
+        if matches!(&self.role, Role::Learning(learner) if learner.report_phase() == report::Phase::Synchronisation)
+        {
+            self.broken_off_at = now;
+        }
         match core::mem::replace(&mut self.role, Role::Draining { until }) {
             Role::Leading(leader) => leader.end(&mut self.common, &why),
             Role::Learning(learner) => learner.end(&mut self.common, &why),
@@ -452,6 +459,7 @@ impl Peer {
         let mut election = Election::start(now, candidate, members, self.round, self.election);
         if self.votes()
             && let Some((server, until)) = self.unreachable.left_out(now)
+            && self.common.may_do_without(server)
         {
             election.shun(server, until);
         }

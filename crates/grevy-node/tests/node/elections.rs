@@ -191,7 +191,8 @@ fn a_former_leader_whose_epoch_left_no_trace_makes_a_quorum() {
 
 #[test]
 fn a_late_survivor_with_the_longest_log_keeps_its_clients() {
-    for seed in 1..=10 {
+    // From six writes on, the leader has the end of the old epoch only in its files.
+    for (seed, writes) in (1..=10).flat_map(|seed| [0, 2, 40].map(|writes| (seed, writes))) {
         let mut cluster = with_data(5, seed, 5);
         let leader = cluster.leader().unwrap();
         let late = (leader + 1) % 5;
@@ -201,9 +202,20 @@ fn a_late_survivor_with_the_longest_log_keeps_its_clients() {
         propose_to(&mut cluster, leader, late);
         cluster.kill(leader);
         cluster.run_within("a leader", TICK, has_leader);
+        if writes > 0 {
+            let leader = cluster.leader().unwrap();
+            let writer = open(&mut cluster, leader);
+            for number in 1..writes {
+                cluster.create(leader, writer, &format!("/meanwhile{number}"));
+            }
+            cluster.finish_all();
+        }
         cluster.stuck.clear();
         cluster.run_within("its return", PAUSES, |c| c.serves(late));
-        assert!(cluster.session(late, client).is_some(), "seed {seed}");
+        assert!(
+            cluster.session(late, client).is_some(),
+            "seed {seed}, {writes} writes"
+        );
         cluster.check_agreement();
     }
 }

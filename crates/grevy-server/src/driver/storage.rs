@@ -54,6 +54,10 @@ impl Reports for Driver {
         self.with_node(|node, _| node.snapshot_installed(now, &self.tree.read()));
     }
 
+    fn has_served(&self, link: LinkId) -> bool {
+        self.look_at_node(|node| node.peer().has_served(link))
+    }
+
     fn may_hold_clients(&self, link: LinkId) -> bool {
         self.look_at_node(|node| node.peer().is_survivor(link))
     }

@@ -41,8 +41,12 @@ pub trait Reports: Send + Sync {
     fn truncation_refused(&self, last: Zxid, why: &str);
     /// The leader's snapshot is installed, and the tree has its state.
     fn snapshot_installed(&self);
-    /// Whether a snapshot may cost a learner the clients that it has held since its last leader.
+    /// Whether a snapshot may cost a voter the clients that it has held since its last leader.
     fn may_hold_clients(&self, _link: LinkId) -> bool {
+        false
+    }
+    /// Like [`Reports::may_hold_clients`], for observers too.
+    fn has_served(&self, _link: LinkId) -> bool {
         false
     }
     /// Transactions were read back for a learner; `None` if it needs a snapshot.

@@ -54,12 +54,19 @@ impl Leader {
         link: LinkId,
         entries: Option<Vec<LogEntry>>,
     ) {
-        let stage = self.links.get(&link).map(|progress| progress.stage);
-        if let Some(Stage::WaitsForLog { after, .. }) = stage {
+        let learner = self.links.get(&link).map(|it| (it.stage, it.came_with));
+        if let Some((Stage::WaitsForLog { after, .. }, last)) = learner {
             let entries = entries.unwrap_or_default();
             match end_of(&entries, after).filter(|end| *end >= common.history.base()) {
                 Some(_) if self.spares(common, link, after, &entries) => {}
-                Some(end) => self.begin_slices(common, now, link, entries, end),
+                Some(end) => {
+                    let opening = match after < last {
+                        true => Packet::Trunc(after),
+                        false => Packet::Diff(self.agreed_end(common)),
+                    };
+                    common.send(link, opening);
+                    self.begin_slices(common, now, link, entries, end);
+                }
                 None if self.begin_transfer(common, link, Transfer::Snapshot) => {
                     self.order_snapshot(common, link);
                 }
@@ -78,11 +85,12 @@ impl Leader {
         link: LinkId,
         after: Zxid,
     ) {
+        common.send(link, Packet::Diff(self.agreed_end(common)));
         self.begin_slices(common, now, link, Vec::new(), after);
         self.pin_history(common);
     }
 
-    /// Sends DIFF and the first slice. `entries` end at `end`, and the history has all later ones.
+    /// Sends the first slice. `entries` end at `end`, and the history has all later ones.
     fn begin_slices(
         &mut self,
         common: &mut Common,
@@ -94,7 +102,6 @@ impl Leader {
         let later = common.history.between(end, common.history.committed());
         entries.extend(later.cloned());
         let until = entries.last().map_or(end, |entry| entry.zxid);
-        common.send(link, Packet::Diff(self.agreed_end(common)));
         if let Some(progress) = self.links.get_mut(&link) {
             progress.stage = Stage::CatchesUp { until };
             progress.missed(entries.iter());

@@ -10,7 +10,7 @@ pub(crate) enum Plan {
     Diff { after: Zxid },
     /// TRUNC to `to`, and the transactions behind it.
     Trunc { to: Zxid },
-    /// Like a DIFF, but with transactions that are no longer in memory.
+    /// Like a DIFF or a TRUNC, but with transactions that are no longer in memory.
     Log { after: Zxid },
     /// SNAP.
     Snapshot,

@@ -50,6 +50,9 @@ impl Leader {
             Plan::Trunc { .. } if may_harm && self.phase == Phase::Broadcast => {
                 Some(Plan::Snapshot)
             }
+            Plan::Log { after } if is_survivor => Some(Plan::Log {
+                after: self.without_unaccepted(after),
+            }),
             Plan::Snapshot if takes_back => self.plan_to_take_back(common, now, link, last),
             plan => Some(plan),
         };
@@ -94,6 +97,16 @@ impl Leader {
             }
         }
         self.send_readable(common, now);
+    }
+
+    /// Returns where a log that ends at `last` ends without the former leader's proposals that this leader never got.
+    fn without_unaccepted(&self, last: Zxid) -> Zxid {
+        let (_, end) = self.began_with;
+        let has_ended_epoch = self.mode != Mode::Relays && end.epoch() < self.epoch();
+        match has_ended_epoch && last.epoch() == end.epoch() && end.counter() > 0 {
+            true => last.min(end),
+            false => last,
+        }
     }
 
     /// Plans for a learner that would get a snapshot before this leader is established; `None`: it must wait. Its log

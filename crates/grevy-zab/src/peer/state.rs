@@ -136,9 +136,15 @@ impl Peer {
 
     /// Whether the voter behind a connection to this leader has served since its start. It may still hold clients.
     pub fn is_survivor(&self, link: LinkId) -> bool {
-        let common = &self.common;
-        let voter = self.learner(link).filter(|server| common.is_voter(*server));
-        let past = voter.and_then(|voter| common.pasts.get(&voter));
+        self.has_served(link)
+            && self
+                .learner(link)
+                .is_some_and(|it| self.common.is_voter(it))
+    }
+
+    /// Like [`Peer::is_survivor`], for observers too.
+    pub fn has_served(&self, link: LinkId) -> bool {
+        let past = self.learner(link).and_then(|it| self.common.pasts.get(&it));
         past.is_some_and(|past| past.served_in > Epoch(0))
     }
 

@@ -339,6 +339,49 @@ fn a_leader_that_cannot_be_reached_twice_is_left_out_for_a_while() {
     assert_eq!(said.iter().filter_map(votes).next_back(), Some(ServerId(3)));
 }
 
+/// Lets a server with `initLimit` of hours dial its leader in vain, ten times. Returns the longest time without an attempt.
+fn longest_exclusion(mut peer: Peer) -> Duration {
+    let hours = Duration::from_secs(60_000);
+    (peer.common.timing.init, peer.common.timing.connect) = (hours, hours);
+    let (mut now, mut longest) = (Time(0), Duration::ZERO);
+    for _ in 0..10 {
+        let since = now;
+        let timeout = loop {
+            let mut vote = says(PeerState::Looking, 3);
+            vote.round = peer.round + 1;
+            vote.config = Some(format!("version=0\n{}", peer.past().line()).into());
+            peer.handle_notification(now, ServerId(3), &vote);
+            now = now + Duration::from_secs(1);
+            peer.handle_timeout(now);
+            if let Some(Output::Dial { timeout, .. }) = outputs(&mut peer)
+                .iter()
+                .find(|it| matches!(it, Output::Dial { .. }))
+            {
+                break *timeout;
+            }
+            assert!(now - since < hours);
+        };
+        longest = longest.max(now - since);
+        now = now + timeout;
+        peer.dial_failed(now, ServerId(3));
+    }
+    longest
+}
+
+#[test]
+fn an_unreachable_leader_is_left_out_for_minutes_at_most() {
+    let longest = longest_exclusion(start(1));
+    assert!((60..130).contains(&longest.as_secs()), "{longest:?}");
+}
+
+#[test]
+fn an_unreachable_leader_is_not_left_out_if_the_others_are_no_quorum() {
+    let mut peer = start(1);
+    peer.handle_peer(Time(0), ServerId(2), false);
+    let longest = longest_exclusion(peer);
+    assert!(longest.as_secs() < 10, "{longest:?}");
+}
+
 /// A server that no configuration names is a follower already. It goes on if it gets a vote, and
 /// joins anew to observe.
 #[test]

@@ -273,6 +273,8 @@ pub(super) fn read(shared: &Arc<Shared>, link: LinkId, after: Zxid, until: Zxid)
             let budget = Budget::default().beside(shared.tree.glance().memory());
             let limit = match shared.node.may_hold_clients(link) {
                 true => budget.read_back_for_survivor() as u64,
+                // Observers may be many, so each gets no more than with a large tree.
+                false if shared.node.has_served(link) => budget.read_back() as u64,
                 false => read_limit(&shared).min(budget.read_back() as u64),
             };
             let count = budget.read_back() / SHORT_ENTRY;
