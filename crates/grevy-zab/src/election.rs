@@ -140,6 +140,11 @@ impl Election {
         self.shunned = Some((server, until));
     }
 
+    /// Makes the end of a [`shun`](Self::shun) due.
+    pub(crate) fn end_exclusion(&mut self, now: Time) {
+        self.shunned = self.shunned.map(|(server, _)| (server, now));
+    }
+
     /// Does not join `leader` until `until`, as long as others have it without this server. This server
     /// votes all the same, also for `leader`, and joins whom it has helped to elect.
     pub fn put_off(&mut self, leader: ServerId, until: Time) {

@@ -123,8 +123,8 @@ pub struct Peer {
     ways: Attempts,
     /// When this server served last.
     served_at: Time,
-    /// When a leader last broke off bringing this server up to date.
-    broken_off_at: Time,
+    /// When the wait for a server with other data began, or when a leader last broke off sending its history.
+    hoped_at: Time,
     /// Messages of others since this server last looked for a leader.
     heard: Heard,
     /// Learners that connected before this server knew that it leads, each with its first packet.
@@ -296,7 +296,7 @@ impl Peer {
             seen_elsewhere: None,
             ways: Attempts::default(),
             served_at: Time(0),
-            broken_off_at: Time(0),
+            hoped_at: Time(0),
             heard: Heard::default(),
             parked: BTreeMap::new(),
             parked_observers: BTreeMap::new(),
@@ -407,7 +407,7 @@ impl Peer {
         }
         if matches!(&self.role, Role::Learning(learner) if learner.report_phase() == report::Phase::Synchronisation)
         {
-            self.broken_off_at = now;
+            self.hoped_at = now;
         }
         match core::mem::replace(&mut self.role, Role::Draining { until }) {
             Role::Leading(leader) => leader.end(&mut self.common, &why),

@@ -54,8 +54,8 @@ impl Reports for Driver {
         self.with_node(|node, _| node.snapshot_installed(now, &self.tree.read()));
     }
 
-    fn has_served(&self, link: LinkId) -> bool {
-        self.look_at_node(|node| node.peer().has_served(link))
+    fn observers_with_survivor(&self, link: LinkId) -> Option<usize> {
+        self.look_at_node(|node| node.peer().observers_with_survivor(link))
     }
 
     fn may_hold_clients(&self, link: LinkId) -> bool {

@@ -45,9 +45,9 @@ pub trait Reports: Send + Sync {
     fn may_hold_clients(&self, _link: LinkId) -> bool {
         false
     }
-    /// Like [`Reports::may_hold_clients`], for observers too.
-    fn has_served(&self, _link: LinkId) -> bool {
-        false
+    /// The number of observers that catch up, if this learner may hold clients.
+    fn observers_with_survivor(&self, _link: LinkId) -> Option<usize> {
+        None
     }
     /// Transactions were read back for a learner; `None` if it needs a snapshot.
     fn log_read(&self, link: LinkId, entries: Option<Vec<LogEntry>>);

@@ -268,6 +268,14 @@ impl Leader {
         }
     }
 
+    /// The number of observers that are sent missed transactions.
+    pub fn observers_with_diff(&self) -> usize {
+        let observers = self.links.values().filter(|it| it.observer);
+        observers
+            .filter(|it| it.transfer == Some(Transfer::Diff))
+            .count()
+    }
+
     /// Notes what kind of data the learner is sent. Returns whether there is room for that: if too
     /// many observers are served, further ones are sent away, to come again. Source:
     /// `LearnerSyncThrottler`.

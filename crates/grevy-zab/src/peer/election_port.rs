@@ -14,6 +14,9 @@ impl Peer {
     pub fn handle_notification(&mut self, now: Time, from: ServerId, message: &Notification) {
         self.common.hear_hosts(message.config.as_deref());
         self.common.silent_voters.remove(&from);
+        if self.waits_until().is_none() {
+            self.hoped_at = now;
+        }
         self.hear_past(now, from, message);
         match self.role {
             Role::Draining { .. } => self.heard.hear(now, from, message),
@@ -57,7 +60,14 @@ impl Peer {
             self.common.pasts.remove(&server);
         }
         match &mut self.role {
-            Role::Looking(election) => election.handle_peer(now, server, connected),
+            Role::Looking(election) => {
+                if let Some((needed, _)) = self.unreachable.left_out(now)
+                    && !self.common.may_do_without(needed)
+                {
+                    election.end_exclusion(now);
+                }
+                election.handle_peer(now, server, connected);
+            }
             Role::Leading(leader) if !connected => leader.forget_vote(server),
             // The server is gone, so it is no use to go on trying to reach it.
             Role::Learning(learner) if !connected && learner.waits_for(server) => {

@@ -41,7 +41,7 @@ impl Peer {
         }
         let own = self.past();
         let waits = common.pasts.values().any(|past| own.gives_way_to(past));
-        let idle_until = self.served_at.max(self.broken_off_at) + common.idle_init() * 2;
+        let idle_until = self.served_at.max(self.hoped_at) + common.idle_init() * 2;
         waits.then(|| idle_until.min(self.served_at + common.timing.init * 2))
     }
 

@@ -142,8 +142,15 @@ impl Peer {
                 .is_some_and(|it| self.common.is_voter(it))
     }
 
-    /// Like [`Peer::is_survivor`], for observers too.
-    pub fn has_served(&self, link: LinkId) -> bool {
+    /// The number of observers that this leader brings up to date, if the learner behind a connection has served since its start.
+    pub fn observers_with_survivor(&self, link: LinkId) -> Option<usize> {
+        match &self.role {
+            Role::Leading(leader) if self.has_served(link) => Some(leader.observers_with_diff()),
+            _ => None,
+        }
+    }
+
+    fn has_served(&self, link: LinkId) -> bool {
         let past = self.learner(link).and_then(|it| self.common.pasts.get(&it));
         past.is_some_and(|past| past.served_in > Epoch(0))
     }

@@ -340,13 +340,15 @@ fn a_leader_that_cannot_be_reached_twice_is_left_out_for_a_while() {
 }
 
 /// Lets a server with `initLimit` of hours dial its leader in vain, ten times. Returns the longest time without an attempt.
-fn longest_exclusion(mut peer: Peer) -> Duration {
+fn longest_exclusion(meanwhile: impl Fn(&mut Peer, Time)) -> Duration {
+    let mut peer = start(1);
     let hours = Duration::from_secs(60_000);
     (peer.common.timing.init, peer.common.timing.connect) = (hours, hours);
     let (mut now, mut longest) = (Time(0), Duration::ZERO);
     for _ in 0..10 {
         let since = now;
         let timeout = loop {
+            meanwhile(&mut peer, now);
             let mut vote = says(PeerState::Looking, 3);
             vote.round = peer.round + 1;
             vote.config = Some(format!("version=0\n{}", peer.past().line()).into());
@@ -363,6 +365,7 @@ fn longest_exclusion(mut peer: Peer) -> Duration {
         };
         longest = longest.max(now - since);
         now = now + timeout;
+        peer.handle_peer(now, ServerId(2), true);
         peer.dial_failed(now, ServerId(3));
     }
     longest
@@ -370,15 +373,13 @@ fn longest_exclusion(mut peer: Peer) -> Duration {
 
 #[test]
 fn an_unreachable_leader_is_left_out_for_minutes_at_most() {
-    let longest = longest_exclusion(start(1));
+    let longest = longest_exclusion(|_, _| {});
     assert!((60..130).contains(&longest.as_secs()), "{longest:?}");
 }
 
 #[test]
 fn an_unreachable_leader_is_not_left_out_if_the_others_are_no_quorum() {
-    let mut peer = start(1);
-    peer.handle_peer(Time(0), ServerId(2), false);
-    let longest = longest_exclusion(peer);
+    let longest = longest_exclusion(|peer, now| peer.handle_peer(now, ServerId(2), false));
     assert!(longest.as_secs() < 10, "{longest:?}");
 }
 

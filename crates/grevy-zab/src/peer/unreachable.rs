@@ -3,7 +3,7 @@
 //! If the others can hear a server but not reach it, they would elect it again and again: each that
 //! gives up hears that another one follows it already. So after two failed attempts in a row, the
 //! server is left out of elections for a while. That lasts as long as others may still try to reach
-//! it, and an election takes. Nobody is left out without whom there is no quorum.
+//! it, and an election takes. A server that the quorum needs is never left out.
 
 use crate::time::Time;
 use grevy_proto::ServerId;

@@ -8,7 +8,7 @@ keys! {
     "weight.N" Cfg, count(0), Value("1"), InEnsemble, "Hierarchical quorums: ids of a group joined by `:`, and the weight of a server. Unlike in ZooKeeper, each id needs a `server.N` line, and an observer in a group needs the weight 0";
     "initLimit" Cfg, int(Unit::Ticks, INT_MIN), Unset, InEnsemble, "Time to connect to a leader and catch up; required. A snapshot may take longer while it makes progress";
     "syncLimit" Cfg, int(Unit::Ticks, INT_MIN), Unset, InEnsemble, "Time for which a server may be silent; required";
-    "connectToLearnerMasterLimit" Cfg, int(Unit::Ticks, INT_MIN), Value("0"), InEnsemble, "Longest time to connect to the leader; 0: `initLimit`";
+    "connectToLearnerMasterLimit" Cfg, int(Unit::Ticks, INT_MIN), Value("0"), InEnsemble, "Longest time to connect to the leader; 0: `initLimit`. A Grevy leader gets at most a minute, or 1.5 `syncLimit` if that is longer";
     "standaloneEnabled" Cfg, Flag, Value("true"), InEnsemble, "Runs a single member as a standalone server; `false`: as an ensemble that can grow";
     "reconfigEnabled" Cfg, Flag, Value("false"), InEnsemble, "Allows [changes of the ensemble](ensembles.md#add-and-remove-servers) while it runs";
     "dynamicConfigFile" Cfg, Path, Unset, InEnsemble, "File with the server lines, and their version, in hexadecimal; servers write both";

@@ -24,5 +24,5 @@ keys! {
     "serializeLastProcessedZxid.enabled" Property, Flag, Value("true"), Supported, "Ends snapshots with their last zxid";
     "closeSessionTxn.enabled" Property, Flag, Value("true"), Supported, "Lists the deleted znodes in the transaction that closes a session";
     "commitLogCount" Property, count(INT_MIN), Value("500"), InEnsemble, "Transactions to keep in memory for learners; at least 500";
-    "snapshotSizeFactor" Property, Float { min: -1e9, max: 1.0 }, Value("0.33"), InEnsemble, "Most log to send to a learner, as a share of the snapshot, within 4 to 64 MiB; 64 MiB for a follower that returns without a restart; less below 1 GiB of memory; negative: none";
+    "snapshotSizeFactor" Property, Float { min: -1e9, max: 1.0 }, Value("0.33"), InEnsemble, "Most log to send to a learner, as a share of the snapshot, within 4 to 64 MiB; 64 MiB for a follower that returns without a restart, and a part of that for such an observer; less below 1 GiB of memory; negative: none";
 }

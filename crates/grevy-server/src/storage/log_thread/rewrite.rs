@@ -273,9 +273,12 @@ pub(super) fn read(shared: &Arc<Shared>, link: LinkId, after: Zxid, until: Zxid)
             let budget = Budget::default().beside(shared.tree.glance().memory());
             let limit = match shared.node.may_hold_clients(link) {
                 true => budget.read_back_for_survivor() as u64,
-                // Observers may be many, so each gets no more than with a large tree.
-                false if shared.node.has_served(link) => budget.read_back() as u64,
-                false => read_limit(&shared).min(budget.read_back() as u64),
+                false => {
+                    // Observers may be many, and each gets a copy of its own.
+                    let observers = shared.node.observers_with_survivor(link);
+                    let share = observers.map_or(0, |count| budget.read_back() / count.max(1));
+                    read_limit(&shared).clamp(share as u64, budget.read_back() as u64)
+                }
             };
             let count = budget.read_back() / SHORT_ENTRY;
             let found = shared.store.read_log_within(after, until, limit, count);

@@ -66,11 +66,12 @@ fn an_ensemble_that_waited_in_vain_for_another_leader_goes_on() {
     peer.common.served_in = Epoch(1);
     peer.set_written(Written::Traces { created: 1 });
     let vote = vote_of_3(1, Zxid(7), "99 1:2:3/2");
-    peer.handle_notification(Time(1), ServerId(3), &vote);
-    assert!(looks(&outputs(&mut peer)));
     peer.common.timing.init *= 3000;
+    let arrival = Time(600_000_000);
+    peer.handle_notification(arrival, ServerId(3), &vote);
+    assert!(looks(&outputs(&mut peer)));
     let until = peer.waits_until().unwrap();
-    assert_eq!((until - Time(0)).as_secs(), 120);
+    assert_eq!((until - arrival).as_secs(), 120);
     peer.handle_timeout(until);
     assert!(looks(&outputs(&mut peer)));
     assert_eq!(peer.past().holds, Holds::Data);
