@@ -1,5 +1,6 @@
 //! Many clients that each keep some requests in flight. No request takes long, but all together do.
 
+use super::wire::{self, op};
 use super::{Client, Heavy, LARGEST};
 use crate::failure::Result;
 use std::net::SocketAddr;
@@ -32,10 +33,12 @@ pub struct Crowd {
     clients: usize,
     /// Whether all clients are quiet for a while, and then send at the same time.
     bursts: bool,
+    /// Whether the first request of each batch is a sync instead.
+    syncs: bool,
 }
 
 impl Crowd {
-    pub const ALL: [Crowd; 7] = [
+    pub const ALL: [Crowd; 8] = [
         Crowd::of("crowd: gets", Heavy::GetData, SHORT, 2000),
         Crowd::of("crowd: large gets", Heavy::GetData, LARGEST, 1),
         Crowd::of("crowd: sets", Heavy::SetData, SHORT, 500),
@@ -50,6 +53,11 @@ impl Crowd {
             bursts: true,
             ..Crowd::of("crowd: bursts of watches", Heavy::SetWatches, 1000, 4)
         },
+        Crowd {
+            clients: MANY / 10,
+            syncs: true,
+            ..Crowd::of("crowd: syncs and lists", Heavy::GetChildren, 4000, 2)
+        },
     ];
 
     const fn of(name: &'static str, request: Heavy, size: usize, depth: usize) -> Crowd {
@@ -60,14 +68,19 @@ impl Crowd {
             depth,
             clients: CLIENTS,
             bursts: false,
+            syncs: false,
         }
     }
 
     /// Sends requests until `is_over`. Each client sends its next ones when it has all answers.
     pub fn run(self, server: SocketAddr, is_over: impl Fn() -> bool) -> Result<()> {
         let send = |client: &mut Client| {
-            client.send_all(self.depth, |out, xid, _| {
-                self.request.write(out, xid, self.size);
+            client.send_all(self.depth, |out, xid, number| match number {
+                0 if self.syncs => wire::frame(out, |out| {
+                    wire::header(out, xid, op::SYNC);
+                    wire::buffer(out, b"/");
+                }),
+                _ => self.request.write(out, xid, self.size),
             })
         };
         let clients = (0..self.clients).map(|_| Client::connect(server, PATIENCE));

@@ -8,7 +8,7 @@
 //!
 //! A client that asks for more than it reads is not cut off; its requests wait. Frames are accepted
 //! as long as the expected answers have room in the output. Reads behind a write are answered as
-//! the output drains ([`Connection::answer_waiting`]).
+//! the output drains ([`Connection::answer_waiting`]). Long ones may be [deferred](Connection::defer_long_answers).
 //!
 //! Replies and events are appended to one buffer, in the order of the states that they describe.
 //! Only a holder of the tree's lock (shared to read, exclusive to apply) may touch a connection.
@@ -144,6 +144,8 @@ pub struct Connection {
     looking_back: Option<Box<LookingBack>>,
     /// Whether the next frame has to wait until all requests before it are answered.
     is_patient: bool,
+    /// See [`Connection::defer_long_answers`].
+    defers: bool,
     output: OutputBuffer,
     /// Bytes of events in the output, or more: sent events are not subtracted at once.
     events: usize,
@@ -182,6 +184,7 @@ impl Connection {
             unanswered: Unanswered::default(),
             looking_back: None,
             is_patient: false,
+            defers: false,
             output: OutputBuffer::default(),
             events: 0,
             answers: UnsentAnswers::default(),

@@ -250,6 +250,22 @@ impl Arena {
         prefetch(self.blobs.get(node.blob, node.blob_len()));
     }
 
+    /// Returns the ids, and meanwhile brings later znodes and their names into the processor's cache.
+    #[inline]
+    pub(crate) fn loading_ahead(&self, ids: &[u32]) -> impl ExactSizeIterator<Item = u32> {
+        const AHEAD: usize = 8;
+        ids.iter().enumerate().map(move |(place, &id)| {
+            // The processor finds znodes by itself that lie side by side.
+            if let Some(&later) = ids.get(place + 2 * AHEAD)
+                && later.abs_diff(id) as usize > 2 * AHEAD
+            {
+                self.touch(later);
+                prefetch(self.name(ids[place + AHEAD]));
+            }
+            id
+        })
+    }
+
     /// Replaces a znode's data.
     pub(crate) fn set_data(&mut self, id: u32, data: Option<&[u8]>) {
         let node = self.places.get_mut(id);

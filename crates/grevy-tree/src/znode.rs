@@ -117,7 +117,7 @@ impl<'a> Znode<'a> {
         let arena = &self.tree.arena;
         let ids = arena.node(self.id).children();
         i32::try_from(ids.len()).unwrap_or(i32::MAX).encode(out);
-        for &id in ids {
+        for id in arena.loading_ahead(ids) {
             arena.name(id).encode(out);
         }
     }
@@ -125,8 +125,8 @@ impl<'a> Znode<'a> {
     /// The children, in the order of their [names](Self::children).
     pub fn child_znodes(&self) -> impl ExactSizeIterator<Item = Self> + use<'a> {
         let tree = self.tree;
-        let ids = tree.arena.node(self.id).children().iter();
-        ids.map(|&id| Znode { tree, id })
+        let ids = tree.arena.node(self.id).children();
+        tree.arena.loading_ahead(ids).map(|id| Znode { tree, id })
     }
 
     /// The children at these places, which end before [`Znode::child_count`]. When a child is removed,
@@ -150,6 +150,11 @@ impl<'a> Znode<'a> {
     /// Bytes of the children's names.
     pub fn child_names_len(&self) -> usize {
         self.tree.arena.node(self.id).names_len()
+    }
+
+    /// The bytes of data in all descendants.
+    pub fn descendant_data_len(&self) -> usize {
+        usize::try_from(self.tree.arena.node(self.id).below().bytes).unwrap_or(usize::MAX)
     }
 
     /// The number of descendants.

@@ -17,9 +17,17 @@ use grevy_tree::watch::{LONG_PATH, WatcherId};
 
 /// Most bytes of long paths that one client may watch.
 const MAX_LONG_PATHS: usize = 16 << 20;
+/// Answers are deferred from this part of `output_high_water` on: 16 KiB by default, or a list of 330 children.
+const DEFERRED_PART: usize = 64;
 
 impl Connection {
-    /// Answers reads that waited for room in the output, as long as there is any.
+    /// Lets [`Connection::complete`] leave long answers behind the client's last write to [`Connection::answer_waiting`], because
+    /// others' writes would wait for these. The caller must then look for waiting reads also if there is no new output.
+    pub fn defer_long_answers(&mut self) {
+        self.defers = true;
+    }
+
+    /// Answers reads that wait for no other request, as long as the output has room.
     pub fn answer_waiting<W: Watches>(&mut self, view: View<'_, W>) {
         while self.has_waiting_reads() && self.unsent_answers() < view.config.output_high_water {
             self.answer_first(view);
@@ -132,7 +140,7 @@ impl Connection {
 
     /// Completes the oldest request that was submitted to the node. Sends the reply with the record
     /// that `record` writes, then answers the reads that waited behind it, from the state that it
-    /// left. Reads without room in the output go on waiting, unless another submitted request
+    /// left. Deferred reads and those without room go on waiting, unless another submitted request
     /// follows them. `ConnectionLoss` ends the connection, except for a sync with no read behind it.
     pub fn complete<W: Watches>(
         &mut self,
@@ -191,6 +199,10 @@ impl Connection {
 
     /// Answers the reads behind a request that is over.
     fn answer_behind<W: Watches>(&mut self, view: View<'_, W>) {
+        let is_long = self.unanswered.expected() >= view.config.output_high_water / DEFERRED_PART;
+        if self.defers && is_long && !self.unanswered.is_any_submitted() {
+            return;
+        }
         self.answer_waiting(view);
         // These reads cannot wait, or the client's next write would overtake them. No more reads
         // were accepted than had room. They exceed it by much only if others have made the data

@@ -1,7 +1,8 @@
 //! Linearizable reads, which wait until a quorum has confirmed the leader.
 //!
 //! A read mostly waits in the connection, and is answered as soon as its confirmation comes. Nobody else may use the
-//! tree meanwhile. A long read therefore stays with the shell, and is [confirmed ahead](Connection::confirm_ahead).
+//! tree meanwhile. A long answer may therefore be [deferred](Connection::defer_long_answers). A very long read stays with
+//! the shell, and is [confirmed ahead](Connection::confirm_ahead).
 
 use super::unanswered::Submitted;
 use super::{Connection, View};

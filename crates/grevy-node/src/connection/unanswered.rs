@@ -125,7 +125,7 @@ impl Unanswered {
         self.submitted > 0
     }
 
-    /// Whether the oldest request is a read, which waits only for room in the output.
+    /// Whether the oldest request is a read, which waits only for room in the output or for its connection's turn.
     pub(super) fn begins_with_read(&self) -> bool {
         matches!(self.requests.front(), Some(Request::Read { .. }))
     }

@@ -342,7 +342,11 @@ fn expected_of_part<W>(
                 false => 0,
             };
             let most = view.tree.get(&request.list.path).map_or(0, |znode| {
-                let others = znode.child_count().saturating_mul(STAT + data);
+                let data = znode
+                    .child_count()
+                    .saturating_mul(data)
+                    .min(znode.descendant_data_len());
+                let others = data.saturating_add(znode.child_count() * STAT);
                 others.saturating_add(expected_of_children(znode))
             });
             STAT + own + most.min(view.config.output_limit)

@@ -224,6 +224,32 @@ fn reads_without_room_wait_until_the_client_has_read() {
 }
 
 #[test]
+fn only_long_answers_behind_the_last_write_are_deferred() {
+    for (len, writes_again, expected) in [
+        (100, false, [2, 0]),
+        (20_000, false, [1, 1]),
+        (20_000, true, [3, 0]),
+    ] {
+        let mut world = World::new();
+        let (client, _) = world.connect();
+        world.defer_long_answers(client);
+        world.set(client, "/", &vec![0; len]);
+        world.read(client, OpCode::GetData, "/", false);
+        if writes_again {
+            world.set(client, "/", b"");
+        }
+        world.sync();
+        let at_once = world.frames(client).len();
+        world.answer_waiting(client);
+        assert_eq!(
+            [at_once, world.frames(client).len()],
+            expected,
+            "{len} bytes"
+        );
+    }
+}
+
+#[test]
 fn reads_before_a_submitted_write_are_answered_without_room() {
     for (reads, is_cut_off) in [(5, false), (7, true)] {
         let (mut world, client) = reader();

@@ -386,6 +386,10 @@ impl World {
         waits.expect("it is connected")
     }
 
+    pub fn defer_long_answers(&self, client: ClientId) {
+        self.clients.with(client, Connection::defer_long_answers);
+    }
+
     /// Whether the connection would be read from.
     pub fn is_receptive(&self, client: ClientId) -> bool {
         let receptive = self.clients.with(client, |c| c.is_receptive(&self.config));

@@ -4,8 +4,10 @@
 //! behind them all would wait for a tenth of a second. These connections therefore stay *members* of their herd, and take
 //! turns in a line. Others, which were active before or wake up later, wait only for one round of members.
 //!
-//! A client that wakes up at the same moment by chance is a member, too. Readers and writers have a line each, so that
-//! such a client waits only if it also does the same as the herd.
+//! A crowd may also build up slowly. Connections therefore become members, too, if many others had a turn in the same round.
+//!
+//! Any client can become a member by chance. Readers and writers have a line each, with lanes for different pauses
+//! between requests. Such a client therefore waits only if it does the same as the herd, at about the same pace.
 
 use grevy_node::ClientId;
 use std::collections::VecDeque;
@@ -26,6 +28,16 @@ const FIRST: u32 = 16;
 const PAUSE: Duration = Duration::from_millis(100);
 /// A line of this length would keep others waiting for some milliseconds.
 const LONG: usize = 256;
+/// Turns for other active connections in a round beside a [`LONG`] line, after which further ones become members.
+const BESIDE_LONG: usize = 32;
+/// One round is counted after so many turns, even if no line needs a round.
+const UNCOUNTED: usize = 2048;
+/// The pauses between an answer and the next request at which further lanes begin.
+const LANES: [Duration; 3] = [
+    Duration::from_millis(4),
+    Duration::from_millis(12),
+    Duration::from_millis(36),
+];
 /// A herd ends after so long without new members and without a [`LONG`] line.
 pub const CALM: Duration = Duration::from_secs(1);
 
@@ -36,6 +48,10 @@ pub(super) struct ActiveHerd {
     lines: [Line; 2],
     /// Turns for other active connections while members waited in this round.
     passed: usize,
+    /// Turns for other active connections since a count has begun or ended.
+    others: usize,
+    /// Whether these are the turns of a single round.
+    counts_round: bool,
     /// The time by which all connections would have woken up, with a [`GAP`] between each two.
     all_awake: Option<Instant>,
     /// The time at which the herd ends if all stays calm. `None` if there is no herd.
@@ -44,10 +60,42 @@ pub(super) struct ActiveHerd {
 
 #[derive(Debug, Default)]
 struct Line {
-    /// The members, each with the time at which it came.
-    waiting: VecDeque<(ClientId, Waker, Instant)>,
+    /// The members in each lane, with the times at which they came.
+    lanes: [VecDeque<(ClientId, Waker, Instant)>; LANES.len() + 1],
     /// Turns in this round.
     turns: usize,
+}
+
+impl Line {
+    fn len(&self) -> usize {
+        self.lanes.iter().map(VecDeque::len).sum()
+    }
+
+    fn longest_wait(&self, now: Instant) -> Duration {
+        let first = self.lanes.iter().filter_map(VecDeque::front);
+        first
+            .map(|(_, _, since)| now - *since)
+            .max()
+            .unwrap_or_default()
+    }
+
+    /// Takes the member for a `turn` of the round. The longest wait and the shortest lane alternate.
+    fn take(&mut self, turn: usize) -> Option<(ClientId, Waker)> {
+        let lanes = self.lanes.iter_mut().filter(|lane| !lane.is_empty());
+        let lane = match turn % 2 {
+            0 => lanes.min_by_key(|lane| lane.front().map(|(_, _, since)| *since)),
+            _ => lanes.min_by_key(|lane| lane.len()),
+        };
+        lane?.pop_front().map(|(id, waker, _)| (id, waker))
+    }
+}
+
+/// The behaviour of a member, which decides its line and its lane.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Habit {
+    pub writes: bool,
+    /// The time since its last request or answer.
+    pub pause: Duration,
 }
 
 impl ActiveHerd {
@@ -70,24 +118,50 @@ impl ActiveHerd {
     }
 
     /// Gives a member its turn, or gives it a place in its line and returns `false`.
-    pub fn enter(&mut self, id: ClientId, writes: bool, now: Instant, waker: &Waker) -> bool {
-        let line = &mut self.lines[usize::from(writes)];
-        let goes_on = line.waiting.is_empty() && line.turns < AT_ONCE;
+    pub fn enter(&mut self, id: ClientId, habit: Habit, now: Instant, waker: &Waker) -> bool {
+        let line = &mut self.lines[usize::from(habit.writes)];
+        let lane = LANES.partition_point(|it| *it <= habit.pause);
+        let goes_on = line.len() == 0 && line.turns < AT_ONCE;
         match goes_on {
             true => line.turns += 1,
-            false => line.waiting.push_back((id, waker.clone(), now)),
+            false => line.lanes[lane].push_back((id, waker.clone(), now)),
         }
         goes_on
     }
 
     /// Whether members wait.
     pub fn needs_round(&self) -> bool {
-        self.lines.iter().any(|line| !line.waiting.is_empty())
+        self.lines.iter().any(|line| line.len() > 0)
     }
 
-    /// Counts a turn of another active connection.
-    pub fn was_passed(&mut self) {
-        self.passed += usize::from(self.needs_round());
+    fn has_long_line(&self) -> bool {
+        self.lines.iter().any(|line| line.len() >= LONG)
+    }
+
+    /// Counts a turn of another active connection. Returns whether that connection becomes a member.
+    pub fn was_passed(&mut self, now: impl FnOnce() -> Instant) -> bool {
+        self.others += 1;
+        let most = if self.has_long_line() {
+            BESIDE_LONG
+        } else {
+            LONG
+        };
+        let joins = self.counts_round && self.others > most;
+        match joins {
+            true => self.end = self.end.max(Some(now() + CALM)),
+            false => self.passed += usize::from(self.needs_round()),
+        }
+        joins
+    }
+
+    /// Whether a crowd may have built up since the last round.
+    pub fn needs_count(&self) -> bool {
+        self.others >= UNCOUNTED
+    }
+
+    /// Begins to count the turns that the next round has to wait for.
+    pub fn begin_count(&mut self) {
+        (self.others, self.counts_round) = (0, true);
     }
 
     /// Takes the members of the next round: at `least` so many from each line.
@@ -96,17 +170,16 @@ impl ActiveHerd {
         least: usize,
         now: Instant,
     ) -> impl Iterator<Item = (ClientId, Waker)> {
-        self.end = match self.lines.iter().any(|line| line.waiting.len() >= LONG) {
+        (self.others, self.counts_round) = (0, false);
+        self.end = match self.has_long_line() {
             true => Some(now + CALM),
             false => self.end.filter(|end| now < *end),
         };
         let least = least.max(SHARE * std::mem::take(&mut self.passed));
         self.lines.iter_mut().flat_map(move |line| {
-            let waited = line.waiting.front().map(|(_, _, since)| now - *since);
-            let urgency = waited.unwrap_or_default().div_duration_f32(URGENCY) as usize;
-            line.turns = least.max(AT_ONCE * (1 + urgency)).min(line.waiting.len());
-            let members = line.waiting.drain(..line.turns);
-            members.map(|(id, waker, _)| (id, waker))
+            let urgency = line.longest_wait(now).div_duration_f32(URGENCY) as usize;
+            line.turns = least.max(AT_ONCE * (1 + urgency)).min(line.len());
+            (0..line.turns).filter_map(|turn| line.take(turn))
         })
     }
 }
@@ -115,12 +188,20 @@ impl ActiveHerd {
 mod tests {
     use super::*;
 
+    const WRITER: Habit = Habit {
+        writes: true,
+        pause: Duration::ZERO,
+    };
+
     /// Returns a herd of which each member has a further request, and the time at which all have woken up.
     fn active(size: u32) -> (ActiveHerd, Instant) {
         let (mut herd, now) = (ActiveHerd::default(), Instant::now());
         for id in 0..size {
             assert_eq!(herd.wake_up(now), id >= FIRST);
-            assert_eq!(herd.enter(ClientId(id), true, now, Waker::noop()), id < 32);
+            assert_eq!(
+                herd.enter(ClientId(id), WRITER, now, Waker::noop()),
+                id < 32
+            );
         }
         (herd, now)
     }
@@ -143,7 +224,7 @@ mod tests {
     #[test]
     fn rounds_grow_with_the_turns_of_others_and_with_the_wait() {
         let (mut herd, since) = active(1000);
-        (0..100).for_each(|_| herd.was_passed());
+        assert!(!(0..100).any(|_| herd.was_passed(|| since)));
         let rounds =
             [since, since, since + URGENCY * 2].map(|now| herd.begin_round(0, now).count());
         assert_eq!(rounds, [400, 32, 96]);
@@ -167,6 +248,42 @@ mod tests {
     #[test]
     fn a_member_that_reads_does_not_wait_for_those_that_write() {
         let (mut herd, since) = active(1000);
-        assert!(herd.enter(ClientId(1000), false, since, Waker::noop()));
+        let reader = Habit {
+            writes: false,
+            ..WRITER
+        };
+        assert!(herd.enter(ClientId(1000), reader, since, Waker::noop()));
+    }
+
+    #[test]
+    fn members_with_other_pauses_get_every_second_turn() {
+        let (mut herd, since) = active(1000);
+        let slower = Habit {
+            pause: LANES[0],
+            ..WRITER
+        };
+        for id in 1000..1100 {
+            assert!(!herd.enter(ClientId(id), slower, since + GAP, Waker::noop()));
+        }
+        let round: Vec<_> = herd
+            .begin_round(0, since + GAP)
+            .map(|(id, _)| id.0)
+            .collect();
+        assert_eq!(round[..4], [32, 1000, 33, 1001]);
+    }
+
+    #[test]
+    fn only_the_turns_of_a_single_round_make_members() {
+        for (size, spared) in [(0, LONG), (1000, BESIDE_LONG)] {
+            let (mut herd, since) = active(size);
+            assert!(!(0..UNCOUNTED).any(|_| herd.was_passed(|| since)));
+            assert!(herd.needs_count());
+            herd.begin_count();
+            assert_eq!(
+                (0..1000).position(|_| herd.was_passed(|| since)),
+                Some(spared)
+            );
+            assert!(!herd.has_ended());
+        }
     }
 }

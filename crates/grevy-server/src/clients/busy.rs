@@ -10,7 +10,7 @@
 //! Work is estimated from bytes, because a clock would also count waits for locks and for the processor. Its unit is
 //! about half a microsecond.
 
-use super::active_herd::{ActiveHerd, CALM};
+use super::active_herd::{ActiveHerd, CALM, Habit};
 use super::fair_line::FairLine;
 use super::herd::{Herd, Idle};
 use crate::time_slice;
@@ -93,10 +93,19 @@ impl BusyLine {
     }
 
     /// Like [`BusyLine::enter`], for a quiet member of the active herd.
-    fn enter_with_herd(&mut self, id: ClientId, work: usize, waker: &Waker) -> Standing {
+    fn enter_with_herd(
+        &mut self,
+        id: ClientId,
+        work: usize,
+        pause: Duration,
+        waker: &Waker,
+    ) -> Standing {
         // Larger reads count like a write.
         let writes = work > SUBMITTED;
-        if self.active_herd.enter(id, writes, Instant::now(), waker) {
+        if self
+            .active_herd
+            .enter(id, Habit { writes, pause }, Instant::now(), waker)
+        {
             return self.enter(id, work, waker);
         }
         self.waiting.insert(id);
@@ -130,6 +139,15 @@ impl BusyLine {
         }
     }
 
+    /// Counts a turn of an active connection outside of the herds' lines. Returns whether the connection becomes a member.
+    fn passed_herds(&mut self, work: usize) -> bool {
+        self.herd.was_passed(work + CALLS);
+        if self.active_herd.needs_count() {
+            self.ask_for_round();
+        }
+        self.active_herd.was_passed(Instant::now)
+    }
+
     fn ask_for_round(&mut self) {
         if let Some(idle) = self.idle.take() {
             idle.wake();
@@ -138,7 +156,11 @@ impl BusyLine {
 
     fn poll_filled(&mut self, cx: &Context<'_>) -> Poll<()> {
         let has_herd = self.herd.needs_round() || self.active_herd.needs_round();
-        if !self.line.is_empty() || self.unforeseen >= ROUND || has_herd {
+        if !self.line.is_empty()
+            || self.unforeseen >= ROUND
+            || has_herd
+            || self.active_herd.needs_count()
+        {
             return Poll::Ready(());
         }
         self.idle = Some(cx.waker().clone());
@@ -181,6 +203,7 @@ pub async fn keep_serving() {
         if BUSY_LINE.with_borrow(|busy| !busy.line.is_empty() || !busy.active_herd.needs_round()) {
             time_slice::give_way();
         }
+        BUSY_LINE.with_borrow_mut(|busy| busy.active_herd.begin_count());
         // The reactor looks for new requests before this task goes on.
         tokio::task::yield_now().await;
         BUSY_LINE.with_borrow_mut(BusyLine::begin_round);
@@ -193,7 +216,7 @@ pub async fn clean_up(id: ClientId, mut step: impl FnMut() -> bool) {
     loop {
         let mut busyness = Busyness::default();
         busyness.add(CLEANING);
-        std::future::poll_fn(|cx| busyness.poll_turn(id, cx)).await;
+        std::future::poll_fn(|cx| busyness.poll_turn(id, cx, Duration::default)).await;
         let further = since.elapsed().div_duration_f32(URGENCY) as usize;
         if !(0..=further).all(|_| step()) {
             return;
@@ -265,7 +288,13 @@ impl Busyness {
     }
 
     /// Waits for the connection's turn. Returns the state to pass to [`Busyness::end_turn`].
-    pub fn poll_turn(&mut self, id: ClientId, cx: &Context<'_>) -> Poll<Self> {
+    /// `pause` tells the time since the connection's last request or answer.
+    pub fn poll_turn(
+        &mut self,
+        id: ClientId,
+        cx: &Context<'_>,
+        pause: impl FnOnce() -> Duration,
+    ) -> Poll<Self> {
         let work = usize::from(self.work);
         self.standing = BUSY_LINE.with_borrow_mut(|busy| match self.standing {
             Standing::InLine if busy.waiting.contains(&id) => Standing::InLine,
@@ -275,7 +304,7 @@ impl Busyness {
             }
             Standing::InHerd => busy.enter(id, work, cx.waker()),
             _ if self.is_member && (1..BUSY).contains(&work) => {
-                busy.enter_with_herd(id, work, cx.waker())
+                busy.enter_with_herd(id, work, pause(), cx.waker())
             }
             _ => busy.enter(id, work, cx.waker()),
         });
@@ -300,8 +329,7 @@ impl Busyness {
             let was_active = before.work > 0;
             let took_herds_turn = self.is_member && self.standing != Standing::Busy;
             if was_active && !took_herds_turn {
-                busy.herd.was_passed(work + CALLS);
-                busy.active_herd.was_passed();
+                self.is_member |= busy.passed_herds(work);
             }
         });
     }

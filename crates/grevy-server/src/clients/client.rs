@@ -65,6 +65,8 @@ pub struct Client {
     aborted: AtomicBool,
     /// When bytes last came, in µs on the server's clock. They may not have been handled yet.
     received: AtomicU64,
+    /// When replies to writes, or events, were last sent, on the same clock.
+    dispatched: AtomicU64,
     /// The size of the task's buffer, as [counted for all connections](crate::clients::received).
     buffered: AtomicUsize,
     /// When the task next looks for [pings], in µs on the server's clock.
@@ -492,6 +494,8 @@ impl Client {
             return 0;
         };
         let unsent = wire.unsent();
+        self.dispatched
+            .store(self.shared.clock.time().0, Ordering::Relaxed);
         let sent = self.send(&mut wire);
         if sent == Ok(Sent::All) {
             // An idle connection holds no buffer.

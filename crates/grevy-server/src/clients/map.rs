@@ -342,6 +342,7 @@ impl<'a> ClientAccess<'a> {
         let expected_before = wire.conn.bytes_expected();
         let awaited = wire.conn.awaited_write();
         let was_unconfirmed = wire.conn.awaits_confirmation();
+        let had_reads = wire.conn.has_waiting_reads();
         wire.conn.lend_notebook(self.load.lend());
         let result = f(&mut wire.conn);
         let notebook = wire.conn.take_notebook();
@@ -375,7 +376,8 @@ impl<'a> ClientAccess<'a> {
             client.enforce_share(&mut wire);
         }
         let is_parked = wire.is_parked_behind_events();
-        let may_go_on = was_unconfirmed && !wire.conn.awaits_confirmation();
+        let may_go_on = was_unconfirmed && !wire.conn.awaits_confirmation()
+            || !had_reads && wire.conn.has_waiting_reads();
         drop(wire);
         // A connection that is busy sending must also learn that it has to end: its client may
         // never read.

@@ -181,6 +181,21 @@ fn long_linearizable_reads_show_the_latest_write_and_keep_their_order() {
     }
 }
 
+#[test]
+fn deferred_linearizable_reads_are_answered_without_further_requests() {
+    let ensemble = Ensemble::new("deferred-latest", "grevy.linearizableReads=true\n");
+    let (mut writer, value) = (ensemble.client(1), vec![7; 20_000]);
+    writer.create("/n", b"", 0);
+    writer.create(&path(0), &value, 0);
+    for mut reader in [1, 2, 3].map(|id| ensemble.client(id)) {
+        reader
+            .stream
+            .write_all(&read(1, &[0]))
+            .expect("it is taken");
+        assert_eq!(data(&mut reader, 1, 1), [&value[..]]);
+    }
+}
+
 /// Has the thread for long requests read the tree until the result is dropped.
 fn begin_long_read(server: &TestServer) -> mpsc::Receiver<()> {
     let (sender, receiver) = mpsc::sync_channel(0);

@@ -72,6 +72,7 @@ impl Server {
         run.next_client += 1;
         let address = IpAddr::V4(Ipv4Addr::new(10, 0, 0, address));
         let mut connection = Connection::new(id, address, now.time);
+        connection.defer_long_answers();
         if ctx.history.is_linearizable(link) && ctx.options.bug != Some(Bug::ForgetsToConfirm) {
             ctx.counts.did("connections with linearizable reads");
             connection.confirm_reads();

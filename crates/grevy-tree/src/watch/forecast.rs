@@ -45,7 +45,10 @@ impl WatchTable {
             ChangeKind::Deleted => DATA | CHILD,
             ChangeKind::Created | ChangeKind::DataChanged => DATA,
         };
-        crowd.most_with(wanted)
+        match crowd.most_with(wanted) {
+            ..CROWD => 0,
+            count => count,
+        }
     }
 
     /// Whether there are enough watchers for a [crowd](WatchTable::crowd_for).

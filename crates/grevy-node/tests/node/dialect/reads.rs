@@ -422,3 +422,22 @@ fn handshakes_for_a_keeper_alone_are_named() {
         );
     }
 }
+
+#[test]
+fn a_large_value_elsewhere_does_not_make_a_list_with_data_look_long() {
+    let (mut world, client) = world();
+    create(&mut world, &["/a", "/a/small", "/b", "/b/large"]);
+    world.set(client, "/b/large", &vec![0; 500_000]);
+    for (path, expected) in [("/a", 1..1000), ("/b", 500_000..501_000)] {
+        world.sync();
+        world.set(client, "/", b"");
+        let request = ListWithStatAndData {
+            list: list(path, Kind::All),
+            stat: true,
+            data: true,
+        };
+        world.send(client, OpCode::ListWithStatAndData, &request);
+        let bytes = world.bytes_expected(client);
+        assert!(expected.contains(&bytes), "{path}: {bytes}");
+    }
+}

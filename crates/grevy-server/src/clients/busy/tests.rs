@@ -11,7 +11,8 @@ const IDLE: Idle = Idle {
 
 /// Waits for a turn, and handles so many bytes in it.
 async fn turn(busyness: &mut Busyness, id: u32, bytes: usize) {
-    let before = std::future::poll_fn(|cx| busyness.poll_turn(ClientId(id), cx)).await;
+    let before =
+        std::future::poll_fn(|cx| busyness.poll_turn(ClientId(id), cx, Duration::default)).await;
     busyness.handled(reads(bytes));
     busyness.end_turn(before);
 }
@@ -26,7 +27,7 @@ fn reads(bytes: usize) -> Handled {
 /// Whether a new connection would be on trial.
 async fn is_trial_next() -> bool {
     let mut busyness = Busyness::default();
-    std::future::poll_fn(|cx| busyness.poll_turn(ClientId(u32::MAX), cx)).await;
+    std::future::poll_fn(|cx| busyness.poll_turn(ClientId(u32::MAX), cx, Duration::default)).await;
     busyness.is_on_trial()
 }
 
@@ -54,7 +55,7 @@ async fn a_busy_connection_that_has_rested_does_not_wait_in_line() {
         let mut busyness = Busyness::default();
         turn(&mut busyness, 100, ROUND * HANDLED).await;
         busyness.wake_up(ClientId(100), cx.waker(), || has_rested.then_some(IDLE));
-        let turn = busyness.poll_turn(ClientId(100), &cx);
+        let turn = busyness.poll_turn(ClientId(100), &cx, Duration::default);
         assert_eq!(turn.is_ready(), has_rested);
     }
 }
@@ -68,7 +69,10 @@ async fn handshakes_that_come_together_wait_in_line() {
         BUSY_LINE.with_borrow_mut(|busy| busy.herd = Herd::default());
         // A handshake that has to wait has not been received, so its connection looks idle.
         busyness.wake_up(ClientId(id), cx.waker(), || Some(IDLE));
-        busyness.poll_turn(ClientId(id), &cx).is_ready() && busyness.may_shake_hands()
+        busyness
+            .poll_turn(ClientId(id), &cx, Duration::default)
+            .is_ready()
+            && busyness.may_shake_hands()
     };
     let at_once = [(); 2].map(|()| {
         let each = all.iter_mut().zip(0..).map(&mut shake_hands);
@@ -87,7 +91,7 @@ async fn an_active_connection_does_not_wait_for_thousands_that_wake_up_together(
         let mut busyness = Busyness::default();
         tokio::spawn(std::future::poll_fn(move |cx| {
             busyness.wake_up(ClientId(id), cx.waker(), || Some(IDLE));
-            let turn = busyness.poll_turn(ClientId(id), cx);
+            let turn = busyness.poll_turn(ClientId(id), cx, Duration::default);
             turn.map(|_| served.fetch_add(1, Relaxed))
         }));
     }
@@ -150,7 +154,9 @@ fn ends_that_come_together_wait_in_line_and_keep_up_with_newcomers() {
         .collect();
     let mut end_some = || {
         let before = open.len();
-        open.retain_mut(|(id, it)| !(it.poll_turn(*id, &cx).is_ready() && it.may_end()));
+        open.retain_mut(|(id, it)| {
+            !(it.poll_turn(*id, &cx, Duration::default).is_ready() && it.may_end())
+        });
         before - open.len()
     };
     assert_eq!([(); 3].map(|()| end_some()), [16, 16, 0]);
@@ -248,4 +254,17 @@ fn members_that_are_late_do_not_make_a_newcomer_a_member() {
         let woken = busy.wake_up(ClientId(id), IDLE, was_member, Waker::noop());
         assert_eq!(woken.is_member, was_member);
     }
+}
+
+#[tokio::test]
+async fn a_new_connection_does_not_wait_for_a_crowd_that_did_not_wake_up_together() {
+    const SIZE: usize = 3000;
+    tokio::spawn(keep_serving());
+    let turns = crowd(0..SIZE as u32, 30);
+    until(&turns, 10 * SIZE).await;
+    turns.store(0, Relaxed);
+    for id in 5000..5020 {
+        until(&crowd(id..id + 1, 30), 1).await;
+    }
+    assert!((20..20 * SIZE / 4).contains(&turns.load(Relaxed)));
 }

@@ -18,10 +18,12 @@ use std::task::{Context, Poll};
 const LONG: usize = effort::LONG;
 /// Requests about a session's ephemeral znodes, and deletions of subtrees, take long from this number of znodes on.
 const MANY_ZNODES: usize = 2_000;
-/// Reads take long from this expected length of the answer on, in bytes: a list of 50,000 children.
+/// Reads take long from this expected length of the answer on, in bytes.
 const LONG_ANSWER: usize = 2_500_000;
-/// Reads that also look at what they do not tell take long from this expected length on.
-const LONG_SEARCH: usize = LONG_ANSWER / 4;
+/// Lists take long from this expected length on: 12,500 children. Their znodes may be scattered in memory.
+const LONG_LIST: usize = LONG_ANSWER / 4;
+/// Lists are not answered together with earlier writes from this expected length on: 5,000 children.
+const LONG_BEHIND_WRITES: usize = LONG_ANSWER / 10;
 /// Requests with this much work or more have the same place in line, so that none waits for many rounds of others.
 const LAST: usize = LISTED << 20;
 
@@ -48,12 +50,31 @@ pub(super) fn takes_long<W>(
             let session = conn.session().unwrap_or(SessionId::NONE);
             effort::ephemerals_of(session, view.tree) >= MANY_ZNODES
         }
-        OpCode::GetChildren | OpCode::GetChildren2 => answer() >= LONG_ANSWER,
         OpCode::MultiRead => names_many() || answer() >= LONG_ANSWER,
-        OpCode::FilteredList | OpCode::ListWithStatAndData | OpCode::ListRecursive => {
-            answer() >= LONG_SEARCH
-        }
+        OpCode::GetChildren
+        | OpCode::GetChildren2
+        | OpCode::FilteredList
+        | OpCode::ListWithStatAndData
+        | OpCode::ListRecursive => answer() >= LONG_LIST,
         _ => frame.len() >= LONG && effort::of_record(op, record(frame)) >= LONG,
+    }
+}
+
+/// Whether a read is too much work for the thread that applies the writes before it. That thread holds the tree exclusively.
+#[inline]
+pub(super) fn would_delay_writes<W>(
+    op: OpCode,
+    frame: &[u8],
+    conn: &Connection,
+    view: View<'_, W>,
+) -> bool {
+    match op {
+        // The writes may add any number of znodes to search.
+        OpCode::GetEphemerals => true,
+        OpCode::GetChildren | OpCode::GetChildren2 | OpCode::GetAcl | OpCode::FilteredList => {
+            answer_len(op, frame, conn, view) >= LONG_BEHIND_WRITES
+        }
+        _ => false,
     }
 }
 
@@ -253,6 +274,12 @@ mod tests {
     }
 
     fn is_long_with(logins: usize, op: OpCode, record: &[u8], tree: &Tree) -> bool {
+        judge(takes_long, logins, op, record, tree)
+    }
+
+    type Rule = fn(OpCode, &[u8], &Connection, View<'_, RefCell<WatchTable>>) -> bool;
+
+    fn judge(rule: Rule, logins: usize, op: OpCode, record: &[u8], tree: &Tree) -> bool {
         let mut conn = Connection::new(ClientId(1), IpAddr::V4(Ipv4Addr::LOCALHOST), Time(0));
         conn.identify((0..logins).map(|number| Id::new("digest", format!("{number:040}"))));
         let (watches, config) = (RefCell::new(WatchTable::new(1)), NodeConfig::default());
@@ -263,7 +290,7 @@ mod tests {
             config: &config,
         };
         let frame = [&[0; HEADER], record].concat();
-        takes_long(op, &frame, &conn, view)
+        rule(op, &frame, &conn, view)
     }
 
     #[test]
@@ -314,6 +341,25 @@ mod tests {
             encode_multi(&reads, &mut record);
             let is_long = is_long(OpCode::MultiRead, &record, &tree);
             assert_eq!(is_long, expected, "{count} reads");
+        }
+    }
+
+    #[test]
+    fn only_lists_of_thousands_of_children_would_delay_writes() {
+        let paths: Vec<_> = (0..5000).map(|number| format!("/{number}")).collect();
+        let znodes: Vec<_> = paths.iter().map(|path| (&**path, &[][..])).collect();
+        let record = Read {
+            path: "/".into(),
+            watch: false,
+        }
+        .to_bytes();
+        for (count, op, expected) in [
+            (500, OpCode::GetChildren, false),
+            (5000, OpCode::GetChildren, true),
+            (5000, OpCode::GetData, false),
+        ] {
+            let tree = tree_of(&znodes[..count]);
+            assert_eq!(judge(would_delay_writes, 0, op, &record, &tree), expected);
         }
     }
 }

@@ -35,19 +35,21 @@ const FEW_WRITES: usize = 4;
 const TINY: usize = 64;
 
 impl Client {
-    /// Answers reads that had to wait because too much output was unsent.
-    pub(super) fn answer_waiting(&self, now: Time) {
+    /// Answers reads that were deferred, or had to wait because too much output was unsent. Returns their expected bytes.
+    pub(super) fn answer_waiting(&self, now: Time) -> usize {
         let shared = &*self.shared;
         let tree = shared.tree.glance();
         if tree.is_half_applied() {
             self.pause();
-            return shared.tree.wait_for_whole(self.id);
+            shared.tree.wait_for_whole(self.id);
+            return 0;
         }
         let mut wire = self.wire();
         replies::lend(wire.conn.buffer().tail());
         let before = *wire.conn.stats();
         let output_before = wire.conn.buffer().len();
         wire.conn.lend_notebook(shared.load.lend());
+        let expected_before = wire.conn.bytes_expected();
         wire.conn.answer_waiting(View {
             now,
             tree: &tree,
@@ -61,6 +63,7 @@ impl Client {
         shared
             .stats
             .count(Batch::Applied, &before, wire.conn.stats(), output);
+        expected_before.saturating_sub(wire.conn.bytes_expected())
     }
 
     /// Lets the connection handle the whole frames at the start of `bytes`. Stops when it accepts
@@ -283,8 +286,10 @@ impl<'b> Frames<'_, 'b> {
         {
             return Some(Next::Ready);
         }
-        // The writes before this read may add any number of znodes, and the thread that applies them would search these.
-        if op == OpCode::GetEphemerals && self.wire.conn.wait_for_answers() {
+        if self.wire.conn.outstanding() > 0
+            && apart::would_delay_writes(op, frame, &self.wire.conn, self.view)
+            && self.wire.conn.wait_for_answers()
+        {
             return Some(Next::Later);
         }
         if self.is_apart() || !apart::takes_long(op, frame, &self.wire.conn, self.view) {

@@ -32,6 +32,13 @@ impl Serve {
 }
 
 impl Client {
+    /// Returns the time since the last received bytes, or since the last reply has left.
+    pub(super) fn silence(&self) -> Duration {
+        let [received, dispatched] =
+            [&self.received, &self.dispatched].map(|at| Time(at.load(Ordering::Relaxed)));
+        self.shared.clock.time() - received.max(dispatched)
+    }
+
     /// Counts from the last received bytes or the last answer. A client that waits for the server is not idle.
     fn idle(&self) -> Option<Idle> {
         let now = self.shared.clock.time();

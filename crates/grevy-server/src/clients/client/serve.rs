@@ -79,7 +79,7 @@ pub(super) enum State {
 pub(super) struct Left {
     /// Whether events wait for room in the socket. The task is woken when there is some.
     events: bool,
-    /// Whether reads have waited for the output to be sent.
+    /// Whether reads are deferred, or have waited for the output to be sent.
     reads: bool,
 }
 
@@ -100,6 +100,7 @@ impl Serve {
         let now = shared.clock.now();
         let id = shared.clients.next_id();
         let mut conn = Connection::with_ids(id, ids, now.time);
+        conn.defer_long_answers();
         // A server that runs alone has the newest state anyway.
         let is_member = shared.config.member.is_some();
         if is_member && (is_linearizable || shared.config.clients.linearizable_everywhere) {
@@ -120,6 +121,7 @@ impl Serve {
             waits_for_room: AtomicBool::new(false),
             awaits_turn: AtomicBool::new(false),
             received: AtomicU64::new(now.time.0),
+            dispatched: AtomicU64::new(now.time.0),
             buffered: AtomicUsize::new(0),
             next_look: AtomicU64::new(pings::NO_LOOK),
             is_receiving: AtomicBool::new(false),
@@ -153,7 +155,7 @@ impl Serve {
         let mut busyness = self.busyness;
         busyness.wake_up(client.id, cx.waker(), || self.idle(cx));
         self.busyness = busyness;
-        let turn = self.busyness.poll_turn(client.id, cx);
+        let turn = self.busyness.poll_turn(client.id, cx, || client.silence());
         client
             .awaits_turn
             .store(turn.is_pending(), Ordering::Relaxed);
@@ -198,8 +200,13 @@ impl Serve {
                 _ => ready!(self.poll_send(cx))?,
             };
             if left.reads && !self.client.is_paused() {
+                if self.busyness.is_on_trial() {
+                    self.busyness.outgrow_trial(Handled::default(), 0);
+                    return give_way(cx);
+                }
                 let clock = &self.client.shared.clock;
-                self.client.answer_waiting(clock.time());
+                let expected = self.client.answer_waiting(clock.time());
+                self.busyness.transferred(expected);
                 if turn.is_over(clock) {
                     return give_way(cx);
                 }
