@@ -27,7 +27,7 @@ impl Connection {
         self.defers = true;
     }
 
-    /// Answers reads that wait for no other request, as long as the output has room.
+    /// Answers reads that wait for no other request, as long as the output has room. Like frames, these must wait while there is no leader.
     pub fn answer_waiting<W: Watches>(&mut self, view: View<'_, W>) {
         while self.has_waiting_reads() && self.unsent_answers() < view.config.output_high_water {
             self.answer_first(view);

@@ -209,6 +209,13 @@ fn a_late_survivor_with_the_longest_log_keeps_its_clients() {
                 cluster.create(leader, writer, &format!("/meanwhile{number}"));
             }
             cluster.finish_all();
+            // The survivor's vote tells that it has served. The vote arrives while the new epoch is saved.
+            cluster.stuck.clear();
+            let joins = |c: &Cluster| c.notes().iter().filter(|it| it.contains("Joining")).count();
+            let before = joins(&cluster);
+            cluster.run_within("its vote", PAUSES, |c| joins(c) > before);
+            cluster.stuck.insert(late);
+            cluster.finish_all();
         }
         cluster.stuck.clear();
         cluster.run_within("its return", PAUSES, |c| c.serves(late));

@@ -164,10 +164,13 @@ impl Server {
         }
     }
 
-    /// Answers reads that waited for room in the output. Returns whether there were any.
+    /// Answers waiting reads, unless the server has no leader. Returns whether there were any.
     fn answer_waiting(&mut self, ctx: &Context, client: ClientId) -> bool {
         let now = self.now_of(ctx);
-        let Some(run) = &self.run else {
+        let answers = |run: &&Run| {
+            matches!(run.service, Service::Open | Service::ReadOnly) || run.node.is_stopping()
+        };
+        let Some(run) = self.run.as_ref().filter(answers) else {
             return false;
         };
         let view = View {

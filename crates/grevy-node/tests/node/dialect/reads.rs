@@ -427,8 +427,8 @@ fn handshakes_for_a_keeper_alone_are_named() {
 fn a_large_value_elsewhere_does_not_make_a_list_with_data_look_long() {
     let (mut world, client) = world();
     create(&mut world, &["/a", "/a/small", "/b", "/b/large"]);
-    world.set(client, "/b/large", &vec![0; 500_000]);
-    for (path, expected) in [("/a", 1..1000), ("/b", 500_000..501_000)] {
+    world.set(client, "/b/large", &vec![0; 50_000]);
+    for (path, expected) in [("/a", 1..1000), ("/b", 50_000..51_000)] {
         world.sync();
         world.set(client, "/", b"");
         let request = ListWithStatAndData {

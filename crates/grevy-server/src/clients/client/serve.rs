@@ -199,7 +199,7 @@ impl Serve {
                 State::Draining => Left::default(),
                 _ => ready!(self.poll_send(cx))?,
             };
-            if left.reads && !self.client.is_paused() {
+            if left.reads && !self.client.is_paused() && self.may_answer() {
                 if self.busyness.is_on_trial() {
                     self.busyness.outgrow_trial(Handled::default(), 0);
                     return give_way(cx);
@@ -319,6 +319,14 @@ impl Serve {
         let mut wire = self.client.wire();
         wire.parked = self.client.is_held_back() || !takes_frames(&self.client.shared, &wire.conn);
         !wire.parked
+    }
+
+    /// Whether waiting reads may be answered: with a leader, or while the server stops. If not, the next leader wakes this task.
+    fn may_answer(&self) -> bool {
+        let (shared, mut wire) = (&self.client.shared, self.client.wire());
+        let may_answer = shared.is_serving() || shared.is_parting();
+        wire.parked |= !may_answer;
+        may_answer
     }
 
     /// Sends all output, except events that need not keep requests waiting. After the last output of a closing connection,
