@@ -352,12 +352,9 @@ impl Election {
     fn hear_of_history(&mut self, from: ServerId, said: &Notification) {
         let is_own = said.state == PeerState::Looking && said.leader == self.candidate.id;
         let history = !is_own && (said.zxid > Zxid::ZERO || said.epoch > 0);
-        // A server with a part of a history knows that there is one. The others' votes for it say
-        // nothing about their own.
+        // A vote may hide its sender's history: if that makes way or lacks something, or if the vote is for this server.
         let has_some = |past: &Past| past.end > Some(Zxid::ZERO);
-        let history = history
-            || self.has_remains(from)
-            || (self.candidate.zxid > Zxid::ZERO && self.pasts.get(&from).is_some_and(has_some));
+        let history = history || self.pasts.get(&from).is_some_and(has_some);
         if self.candidate.voter_status == VoterStatus::Empty && history {
             self.candidate.voter_status = VoterStatus::Abstaining;
             self.propose(self.own_vote());

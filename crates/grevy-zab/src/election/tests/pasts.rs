@@ -346,3 +346,16 @@ fn a_server_without_weight_gives_way_to_an_equal_history() {
     }
     assert_eq!(election.proposal(), &vote("1.5.2@1"));
 }
+
+/// Server 2 lags, has only sessions, and hears of data at server 3. The emptied server may have acknowledged that data.
+#[test]
+fn an_emptied_server_elects_nobody_with_a_server_that_makes_way() {
+    for vote in ["0.0.2@1", "0.0.1@1"] {
+        let mut election = empty();
+        election.handle_peer(at(0), ServerId(3), false);
+        hear(&mut election, 2, vote, &past_end(Holds::Sessions, 1, 13));
+        let told = outputs(&mut election);
+        assert!(!told.iter().any(|it| it.starts_with('=')), "{told:?}");
+        assert_eq!(election.voter_status(), VoterStatus::Abstaining);
+    }
+}
