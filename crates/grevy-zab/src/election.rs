@@ -353,8 +353,7 @@ impl Election {
         let is_own = said.state == PeerState::Looking && said.leader == self.candidate.id;
         let history = !is_own && (said.zxid > Zxid::ZERO || said.epoch > 0);
         // A vote may hide its sender's history: if that makes way or lacks something, or if the vote is for this server.
-        let has_some = |past: &Past| past.end > Some(Zxid::ZERO);
-        let history = history || self.pasts.get(&from).is_some_and(has_some);
+        let history = history || self.pasts.get(&from).is_some_and(Past::has_begun);
         if self.candidate.voter_status == VoterStatus::Empty && history {
             self.candidate.voter_status = VoterStatus::Abstaining;
             self.propose(self.own_vote());

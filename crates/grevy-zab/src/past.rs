@@ -336,6 +336,12 @@ impl Past {
         matches!(self.holds, Holds::Nothing | Holds::Sessions)
     }
 
+    /// Whether a Grevy server tells of a transaction or an epoch.
+    pub(crate) fn has_begun(&self) -> bool {
+        self.end
+            .is_some_and(|end| end > Zxid::ZERO || self.epoch > 0)
+    }
+
     /// Whether clients have written into this history.
     pub fn is_written(&self) -> bool {
         matches!(self.holds, Holds::Traces | Holds::Data)

@@ -19,6 +19,12 @@ impl Election {
         if !self.over {
             // Nobody must hear the vote that it began with, unless that stands.
             self.outputs.clear();
+            let has_history = |voter| self.pasts.get(&voter).is_some_and(Past::has_begun);
+            if self.candidate.voter_status == VoterStatus::Empty
+                && self.other_voters().into_iter().any(has_history)
+            {
+                self.candidate.voter_status = VoterStatus::Abstaining;
+            }
             self.reconsider();
             if self.outputs.is_empty() {
                 self.send_all();

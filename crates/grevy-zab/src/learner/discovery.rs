@@ -117,11 +117,13 @@ impl Learner {
     /// restart it then knows that there is a history, and does not begin anew with other empty
     /// servers.
     fn note_voters(&self, common: &mut Common) {
-        let (_, zxid) = self.advertised;
+        let told = common.pasts.get(&self.leader);
+        // A leader that makes way has been elected with zxid 0.
+        let (_, voted) = self.advertised;
+        let zxid = voted.max(told.and_then(|past| past.end).unwrap_or(voted));
         if !common.has_nothing() || zxid <= Zxid::ZERO {
             return;
         }
-        let told = common.pasts.get(&self.leader);
         let told = told.and_then(|past| past.origin.voters.clone());
         let voters = told.unwrap_or_else(|| Voters::of(&common.members));
         common.voters = Some(match self.emptied {

@@ -446,3 +446,26 @@ fn an_observer_leaves_a_follower_that_keeps_it_waiting() {
         assert_eq!(learner.gives_up_at(common), None);
     }
 }
+
+/// Without the note, the server would vote like one with a whole history after a crash.
+#[test]
+fn an_empty_learner_notes_the_voters_of_a_leader_whose_vote_hid_its_history() {
+    let common = &mut member(1, Zxid::ZERO, Zxid::ZERO).common;
+    (common.epochs, common.ordered, common.voters) = Default::default();
+    assert!(common.has_nothing());
+    let past = Past {
+        end: Some(at(1, 13)),
+        ..Past::default()
+    };
+    common.pasts.insert(ServerId(3), past);
+    let mut learner = Learner::new(
+        ServerId(3),
+        None,
+        (0, Zxid::ZERO),
+        LearnerKind::Follower,
+        true,
+        common,
+    );
+    assert!(learner.promise(common, Epoch(2)).is_ok());
+    assert!(common.voters.is_some());
+}

@@ -350,12 +350,24 @@ fn a_server_without_weight_gives_way_to_an_equal_history() {
 /// Server 2 lags, has only sessions, and hears of data at server 3. The emptied server may have acknowledged that data.
 #[test]
 fn an_emptied_server_elects_nobody_with_a_server_that_makes_way() {
-    for vote in ["0.0.2@1", "0.0.1@1"] {
+    for (vote, end) in [("0.0.2@1", 13), ("0.0.1@1", 13), ("0.0.2@1", 0)] {
         let mut election = empty();
         election.handle_peer(at(0), ServerId(3), false);
-        hear(&mut election, 2, vote, &past_end(Holds::Sessions, 1, 13));
+        hear(&mut election, 2, vote, &past_end(Holds::Sessions, 1, end));
         let told = outputs(&mut election);
         assert!(!told.iter().any(|it| it.starts_with('=')), "{told:?}");
         assert_eq!(election.voter_status(), VoterStatus::Abstaining);
+    }
+}
+
+#[test]
+fn an_empty_server_abstains_if_a_voter_told_of_a_history_before_the_election() {
+    for (teller, expected) in [(2, VoterStatus::Abstaining), (9, VoterStatus::Empty)] {
+        let mut election = start(3, VoterStatus::Empty);
+        election.know(
+            Past::default(),
+            [(ServerId(teller), past_end(Holds::Sessions, 1, 13))],
+        );
+        assert_eq!(election.voter_status(), expected);
     }
 }
