@@ -1,5 +1,6 @@
 //! The children of a znode.
 
+use crate::shrink::shrink;
 use alloc::vec::Vec;
 
 /// Ids of the children, in order of creation, except that the last child takes the place of a
@@ -27,9 +28,7 @@ impl Children {
     pub(crate) fn remove(&mut self, place: u32) -> Option<u32> {
         let place = place as usize;
         self.0.swap_remove(place);
-        if self.0.len() < self.0.capacity() / 4 {
-            self.0.shrink_to(self.0.len() * 2);
-        }
+        shrink(&mut self.0);
         self.0.get(place).copied()
     }
 }

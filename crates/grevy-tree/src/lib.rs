@@ -28,6 +28,7 @@ pub mod replay;
 pub mod restore;
 pub mod sessions;
 mod short;
+mod shrink;
 pub mod snapshot;
 pub mod tree;
 pub mod watch;

@@ -3,6 +3,7 @@
 //! Each event copies all its watchers, which a `BTreeSet` could only do one by one.
 
 use super::WatcherId;
+use crate::shrink::shrink;
 use alloc::vec::Vec;
 
 /// Most watchers in a chunk.
@@ -77,13 +78,6 @@ impl WatcherSet {
         };
         let number = later.partition_point(|chunk| chunk.from <= watcher);
         (number, self.chunks[number].watchers.binary_search(&watcher))
-    }
-}
-
-/// Frees the room of a list that is mostly unused.
-pub(super) fn shrink<T>(list: &mut Vec<T>) {
-    if list.len() < list.capacity() / 4 {
-        list.shrink_to(list.len() * 2);
     }
 }
 

@@ -1,8 +1,8 @@
 //! The watches on one path.
 
 use super::crowd::Crowd;
-use super::watcher_set::shrink;
 use super::{ALL, Modes, WatcherId};
+use crate::shrink::shrink;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::slice;
