@@ -559,21 +559,24 @@ impl Election {
 
     /// Whether this server may take up a round that is over here. A candidate would lead others back
     /// into it. A server that is no candidate leads nobody, because it
-    /// names nobody. But a proposed configuration may need its vote.
+    /// names nobody. But the others may need its vote.
     fn may_go_back(&self) -> bool {
-        let is_candidate = self.memberships.is_candidate(self.candidate.id);
         let waits = match self.is_in_doubt() {
             true => !self.trusts,
-            false => !is_candidate && self.candidate.voter_status.votes(),
+            false => !self.stands() && self.candidate.voter_status.votes(),
         };
         waits && self.votes.is_empty()
+    }
+
+    /// Whether this server may name itself as the leader.
+    fn stands(&self) -> bool {
+        self.memberships.is_candidate(self.candidate.id) && !self.awaits_history()
     }
 
     /// This server's vote for itself, or for nobody.
     fn own_vote(&self) -> Vote {
         let me = self.candidate.id;
-        let votes = self.memberships.is_candidate(me) && !self.awaits_history();
-        let vote = self.candidate.vote(votes, self.round());
+        let vote = self.candidate.vote(self.stands(), self.round());
         match vote.leader == me && self.is_outdone(me) {
             true => Vote {
                 zxid: Zxid::ZERO,

@@ -371,3 +371,14 @@ fn an_empty_server_abstains_if_a_voter_told_of_a_history_before_the_election() {
         assert_eq!(election.voter_status(), expected);
     }
 }
+
+/// The others have restarted, and would never take up the round of a server that names nobody.
+#[test]
+fn a_new_server_that_awaits_a_history_goes_back_to_an_earlier_round() {
+    let mut election = start(3, VoterStatus::New);
+    election.know(past(Holds::Nothing, 0, "2:3/2"), []);
+    election.handle_peer(at(0), ServerId(3), false);
+    hear(&mut election, 2, "1.7.2@0", &past(Holds::Data, 1, "2:3/2"));
+    let told = outputs(&mut election);
+    assert_eq!(told.last().map(String::as_str), Some("=1.7.2@0 by 1,2"));
+}
