@@ -196,7 +196,8 @@ impl Recovery<'_> {
         self.check_log_not_elsewhere(survey, last)?;
         let marked = survey.mark.filter(|_| !survey.java_since());
         let marked = marked.map(|mark| (mark.zxid, mark_file));
-        for (reached, witness) in marked.into_iter().chain(history.passed_over.clone()) {
+        // A damaged snapshot comes first, because the refusal must name the file to put back.
+        for (reached, witness) in history.passed_over.clone().into_iter().chain(marked) {
             if reached <= last {
                 continue;
             }

@@ -325,3 +325,17 @@ fn a_damaged_snapshot_from_the_leader_is_not_passed_over() {
     let (newest, _) = tried.first().unwrap();
     assert!(newest.ends_with("snapshot.300000009"), "{tried:?}");
 }
+
+#[test]
+fn a_damaged_snapshot_that_is_ahead_of_the_log_is_named_in_the_refusal() {
+    let disk = filled(9);
+    let (opened, _) = open(&disk).unwrap();
+    snapshot(&opened.store, z(0, 20)).unwrap();
+    drop(opened);
+    // This start marks the snapshot's zxid as durable.
+    open(&disk).unwrap();
+    disk.flip_bit(&path("snapshot.14"), 300 * 8);
+    let refusal = look(&disk).unwrap_err().to_string();
+    assert!(refusal.contains("snapshot.14"), "{refusal}");
+    assert!(!refusal.contains("grevy.durable"), "{refusal}");
+}
