@@ -77,6 +77,11 @@ impl Budget {
         (self.memory.unwrap_or(0) / 32).clamp(4 * MIB, 512 * MIB)
     }
 
+    /// Requests that are taken from sockets only to unblock their clients.
+    pub(crate) fn spills(self) -> usize {
+        self.part(32).min(64 * MIB)
+    }
+
     /// All watches. A report on these may take as much again.
     pub(crate) fn watches(self) -> usize {
         self.part(4)

@@ -22,6 +22,7 @@ use super::fair_line::FairLine;
 use super::logins::Logins;
 use super::received::Received;
 use super::socket_memory::SocketMemory;
+use super::spill::SpillRoom;
 use super::uploads::{Kind, Uploads};
 use crate::budget::Budget;
 use grevy_node::{ClientId, Time};
@@ -78,6 +79,8 @@ pub struct Backlog {
     long_writes: Mutex<Uploads>,
     /// The requests that are received and not handled yet.
     pub(super) received: Received,
+    /// The requests that are taken from sockets to unblock their clients.
+    pub(super) spills: SpillRoom,
     /// The logins of all connections.
     pub(super) logins: Logins,
     /// The memory that the system keeps for their sockets.
@@ -114,6 +117,7 @@ impl Backlog {
             long_writes: Mutex::new(Uploads::within(limit / 2)),
             // Together with the passes, this stays below the amount from which on waiting clients are disconnected.
             received: Received::within((most / 4).min(limit / 4 * 3)),
+            spills: SpillRoom::within(budget.spills()),
             logins: Logins::within(most / 4),
             sockets: SocketMemory::within(budget.socket_loans()),
             bound: Bound::default(),

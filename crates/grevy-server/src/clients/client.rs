@@ -12,6 +12,7 @@ pub(crate) mod footprint;
 mod frames;
 mod hearing;
 mod idle;
+mod input;
 mod memory;
 mod pieces;
 mod pings;
@@ -37,13 +38,11 @@ use grevy_proto::SessionId;
 use parking_lot::{Mutex, MutexGuard};
 use socket2::SockRef;
 use std::fmt;
-use std::io::{self, Read as _};
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use tokio::io::Interest;
 use tokio::net::TcpStream;
 
 /// Longest wait for a connection that the thread for long requests may have.
@@ -60,6 +59,7 @@ pub struct Client {
     /// Keeps the thread for long requests and a look for pings apart. Locked before the node; workers never wait for it.
     at_work: Mutex<()>,
     socket: TcpStream,
+    spilled: input::Spilled,
     waker: atomic_waker::AtomicWaker,
     /// Ends the task, whatever the connection is about to do.
     aborted: AtomicBool,
@@ -430,12 +430,6 @@ impl Client {
         self.unreceived() > 0 || wire.parked || wire.is_incomplete || wire.conn.outstanding() > 0
     }
 
-    /// Bytes that wait in the socket.
-    fn unreceived(&self) -> usize {
-        let bytes = rustix::io::ioctl_fionread(&self.socket).unwrap_or(0);
-        bytes.try_into().unwrap_or(usize::MAX)
-    }
-
     /// Whether the output ends with the answer that [parts](crate::clients::parting) the client. If so,
     /// holds it back until the end of the stream can share its packet.
     fn begins_to_part(&self, wire: &mut Wire) -> bool {
@@ -563,30 +557,6 @@ impl Client {
             self.peer
         );
         self.shared.farewells.tell(reason, line);
-    }
-
-    fn poll_receive(&self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
-        loop {
-            ready!(self.socket.poll_read_ready(cx))?;
-            let mut received = None;
-            let tried = self.socket.try_io(Interest::READABLE, || {
-                let n = (&*SockRef::from(&self.socket)).read(buffer)?;
-                received = Some(n);
-                // A read that does not fill the buffer has emptied the socket, which then signals
-                // new bytes.
-                match n > 0 && n < buffer.len() {
-                    true => Err(io::ErrorKind::WouldBlock.into()),
-                    false => Ok(()),
-                }
-            });
-            match (received, tried) {
-                (Some(n), _) => return Poll::Ready(Ok(n)),
-                (None, Err(error)) if error.kind() != io::ErrorKind::WouldBlock => {
-                    return Poll::Ready(Err(error));
-                }
-                (None, _) => {}
-            }
-        }
     }
 }
 

@@ -51,7 +51,7 @@ pub struct ClientMap {
     /// Otherwise, its session could expire in between.
     ended: Mutex<HashMap<ClientId, Time>>,
     /// The times at which tasks want to be woken. A timer in each task would double its memory.
-    alarms: Mutex<HashMap<ClientId, Time>>,
+    alarms: Mutex<HashMap<(ClientId, Alarm), Time>>,
     per_address: RwLock<HashMap<IpAddr, Origin>>,
     /// Number of connections let in. The newest may not be in the map yet.
     present: AtomicUsize,
@@ -63,6 +63,15 @@ pub struct ClientMap {
 struct Origin {
     connections: usize,
     ids: Arc<[Id]>,
+}
+
+/// A reason for a connection's task to be woken later.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Alarm {
+    /// Pings may wait behind requests that are held back.
+    Pings,
+    /// The client may be [blocked in a write](super::spill).
+    Standstill,
 }
 
 impl ClientMap {
@@ -169,15 +178,15 @@ impl ClientMap {
         }
     }
 
-    /// Has a connection's task woken soon after this time, instead of any time that was set before.
-    pub(super) fn wake_at(&self, id: ClientId, time: Time) {
-        self.alarms.lock().insert(id, time);
+    /// Has a connection's task woken soon after this time, instead of the last time for the same alarm.
+    pub(super) fn wake_at(&self, id: ClientId, alarm: Alarm, time: Time) {
+        self.alarms.lock().insert((id, alarm), time);
     }
 
     /// Wakes the tasks whose time has come.
     pub(crate) fn wake_due(&self, now: Time) {
         let due: Vec<_> = self.alarms.lock().extract_if(|_, at| *at <= now).collect();
-        for client in due.into_iter().filter_map(|(id, _)| self.get(id)) {
+        for client in due.into_iter().filter_map(|((id, _), _)| self.get(id)) {
             client.wake();
         }
     }

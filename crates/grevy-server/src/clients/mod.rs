@@ -26,6 +26,7 @@ mod room;
 mod rush;
 pub mod shared;
 mod socket_memory;
+mod spill;
 mod throng;
 mod trickle;
 mod unsent;

@@ -2,6 +2,7 @@
 
 mod admin;
 mod admin_tls;
+mod blocked_writers;
 mod browse;
 mod client;
 mod clients;

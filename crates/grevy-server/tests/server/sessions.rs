@@ -122,6 +122,31 @@ fn a_slow_reader_with_many_requests_keeps_its_session_and_a_stuck_one_does_not()
     assert_eq!(other.get("/slow"), ErrorCode::Ok);
 }
 
+#[test]
+#[cfg(target_os = "linux")]
+fn cutting_off_a_frozen_client_is_no_sign_of_its_life() {
+    let server = TestServer::new("cut-off", "");
+    let (serving, clock) = (&server.parts.serving, server.parts.clock);
+    let mut client = Client::connect(server.address);
+    let served = serving.clients.all().remove(0);
+    client.set("/", &[7; 20_000]);
+    let gets = Client::get_frame("/").repeat(1_000_000);
+    let mut stream = client.stream.try_clone().expect("a second handle");
+    std::thread::spawn(move || stream.write_all(&gets));
+    let is_silent = || clock.time() - served.heard() > Duration::from_secs(2);
+    server.wait_until(is_silent, "the client counts as silent");
+    let more = vec![0; 130 << 20];
+    served.wire().conn.output().extend(more);
+    served.send_now();
+    server.wait_until(|| served.wire().is_over, "the client is cut off");
+    let reason = served.wire().conn.closing().cloned();
+    assert!(matches!(
+        reason,
+        Some(grevy_node::CloseReason::OutputLimit(_))
+    ));
+    assert!(is_silent());
+}
+
 /// A process may start and stop many servers, as tests of applications do.
 #[test]
 fn a_stopped_server_frees_its_data() {

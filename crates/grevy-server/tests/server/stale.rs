@@ -1,11 +1,12 @@
-//! Tests long requests whose clients end their streams.
+//! Tests long requests whose connections end.
 
 use crate::client::{Client, request_frame};
 use crate::test_server::TestServer;
+use grevy_node::CloseReason;
 use grevy_proto::multi::{MultiOp, encode_multi};
 use grevy_proto::request::SetData;
 use grevy_proto::{Decode as _, ErrorCode, OpCode, Stat, Xid};
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::net::Shutdown;
 use std::sync::mpsc;
 use std::time::Duration;
@@ -44,6 +45,15 @@ fn give_up(client: &mut Client, requests: &[u8]) {
     hang_up(client);
 }
 
+/// Keeps the thread for long requests busy until the result is dropped.
+fn block_long_requests(server: &TestServer) -> mpsc::SyncSender<()> {
+    let (go_on, blocked) = mpsc::sync_channel(0);
+    let block = Box::new(move || blocked.iter().for_each(drop));
+    server.parts.serving.node.do_apart(block, false, 0);
+    go_on.send(()).expect("the thread has begun to wait");
+    go_on
+}
+
 /// Counts the sets of the root that have taken effect, once the connection of `gone` has ended.
 fn sets_after(server: &TestServer, gone: Client) -> i32 {
     gone.wait_for_end();
@@ -70,9 +80,7 @@ fn a_long_request_that_is_given_up_is_dropped_unless_it_ends_the_session() {
     let (mut patient, mut gone, mut closing) = (connect(), connect(), connect());
     closing.create("/many", b"", 0);
     closing.create_all_with("/many", (0..2000).map(|it| it.to_string()), 1);
-    let (go_on, blocked) = mpsc::channel::<()>();
-    let block = Box::new(move || _ = blocked.recv());
-    server.parts.serving.node.do_apart(block, false, 0);
+    let go_on = block_long_requests(&server);
     send(&mut patient, &long_multi());
     give_up(
         &mut gone,
@@ -107,4 +115,20 @@ fn a_large_write_that_is_given_up_in_a_crowd_is_dropped() {
         || intake.bytes() == (32 << 20) - 1,
         "both have given their room back",
     );
+}
+
+#[test]
+fn a_connection_that_the_server_closes_ends_although_its_long_request_waits() {
+    let server = TestServer::new("closed-while-away", "");
+    let mut client = Client::connect(server.address);
+    let served = server.parts.serving.clients.all().remove(0);
+    let go_on = block_long_requests(&server);
+    send(&mut client, &long_multi());
+    server.wait_until(|| served.wire().is_away, "the request waits");
+    served.wire().conn.close(CloseReason::NotServing);
+    served.wake();
+    assert_eq!(client.stream.read(&mut [0]).ok(), Some(0));
+    drop(go_on);
+    server.wait_until(|| !served.is_paused(), "the request has had its turn");
+    assert_eq!(sets_after(&server, client), 0);
 }

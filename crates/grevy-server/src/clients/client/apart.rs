@@ -7,7 +7,7 @@ use super::serve::State;
 use super::{Client, Sent, Serve};
 use crate::clients::word::Word;
 use grevy_node::dialect::SpokenDialect;
-use grevy_node::{Connection, Time, View, effort};
+use grevy_node::{CloseReason, Connection, Time, View, effort};
 use grevy_proto::dialect::alone;
 use grevy_proto::request::RequestHeader;
 use grevy_proto::{Decode as _, OpCode, Reader, SessionId};
@@ -143,7 +143,8 @@ impl Serve {
         }
         self.is_away = self.client.is_paused();
         if !self.is_away {
-            if let Some(mut bytes) = self.client.wire().handed.take() {
+            let handed = self.client.wire().handed.take();
+            if let Some(mut bytes) = handed.filter(|_| self.state != State::Draining) {
                 // A look for pings may have received more meanwhile.
                 bytes.extend(self.unhandled.iter().flat_map(|more| more.iter()));
                 self.unhandled = Some(bytes);
@@ -155,15 +156,17 @@ impl Serve {
 
     /// Sends events and replies that come while the received bytes are with the other thread. The task
     /// meets an error again when it gets them back: one of the requests may be the last one.
-    pub(super) fn send_away(&self, cx: &mut Context<'_>) {
-        // The other thread sends what it adds.
-        while let Some(mut wire) = self.client.wire_soon() {
-            if self.client.send(&mut wire) != Ok(Sent::Some) {
-                return;
+    /// Returns the reason if the connection is closing, and has sent its last output.
+    pub(super) fn send_away(&self, cx: &mut Context<'_>) -> Option<CloseReason> {
+        loop {
+            // The other thread sends what it adds.
+            let mut wire = self.client.wire_soon()?;
+            if self.client.send(&mut wire).ok()? == Sent::All {
+                return wire.conn.closing().cloned();
             }
             drop(wire);
             if !matches!(self.client.socket.poll_write_ready(cx), Poll::Ready(Ok(()))) {
-                return;
+                return None;
             }
         }
     }

@@ -27,7 +27,7 @@ impl Client {
             return footprint;
         };
         let in_socket = wire.buffers.measure_output(&self.socket);
-        if in_socket > 0 || received > 0 || wire.parked {
+        if in_socket > 0 || received > 0 || wire.parked || self.spilled.len() > 0 {
             footprint.bytes += in_socket + self.unreceived();
         }
         if in_socket > 0 {

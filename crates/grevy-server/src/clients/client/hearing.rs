@@ -6,12 +6,12 @@
 
 use super::{Client, Wire};
 use crate::clients::unsent::{since_arrival, since_delivery, unsent};
-use grevy_node::Time;
+use grevy_node::{CloseReason, Time};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// A socket in which this many bytes wait may take no more.
-const CLOGGED: usize = 16 << 10;
+pub(super) const CLOGGED: usize = 16 << 10;
 /// Largest error in the system's time of arrival: two of its slowest ticks.
 const COARSE: Duration = Duration::from_millis(20);
 
@@ -75,7 +75,9 @@ impl Client {
     /// If the client takes no output, only traffic counts. `is_new`: some of the bytes have come since the last look.
     fn alive_behind_unreceived(&self, wire: &mut Wire, is_new: bool) -> Time {
         let now = self.shared.clock.time();
-        if !wire.has_output() || !wire.buffers.is_full || self.takes_more() {
+        // The output of a client that is cut off has been dropped, and not taken.
+        let is_cut_off = matches!(wire.conn.closing(), Some(CloseReason::OutputLimit(_)));
+        if !is_cut_off && (!wire.has_output() || !wire.buffers.is_full || self.takes_more()) {
             return now;
         }
         self.last_traffic().unwrap_or(match is_new {

@@ -7,6 +7,7 @@
 use super::frames::{PREFIX, whole_frames};
 use super::serve::{Left, State};
 use super::{Client, Serve, Wire};
+use crate::clients::map::Alarm;
 use crate::stats::Batch;
 use grevy_node::Time;
 use grevy_node::connection::is_ping;
@@ -116,7 +117,7 @@ impl Client {
 
     fn plan_look(&self, time: Time) {
         self.next_look.store(time.0, Ordering::Relaxed);
-        self.shared.clients.wake_at(self.id, time);
+        self.shared.clients.wake_at(self.id, Alarm::Pings, time);
     }
 
     /// Notes that no request waits any longer. Pings then keep their order until the next wait has lasted a while.

@@ -1,6 +1,7 @@
 //! The task of a connection: receives bytes, has frames handled, and sends replies.
 
 use super::frames::{CONNECT_LIMIT, Most, Next, has_whole_frame, takes_frames, unfinished};
+use super::input::Spilled;
 use super::{Client, Protocol, Sent, Wire, pings, replies};
 use crate::clients::busy::{Busyness, Handled, TRIAL};
 use crate::clients::shared::Shared;
@@ -114,6 +115,7 @@ impl Serve {
             wire: Mutex::new(Wire::new(conn, now.time)),
             at_work: Mutex::default(),
             socket: stream,
+            spilled: Spilled::default(),
             waker: atomic_waker::AtomicWaker::new(),
             aborted: AtomicBool::new(false),
             pauses: AtomicU8::new(0),
@@ -190,7 +192,14 @@ impl Serve {
                 self.state = State::Answered;
             }
             if self.is_still_away() {
-                self.send_away(cx);
+                if self.state == State::Draining {
+                    return Poll::Pending;
+                }
+                // The client should move to another server, and not wait for its turn.
+                if let Some(reason) = self.send_away(cx) {
+                    self.finish(&reason)?;
+                    continue;
+                }
                 // An error comes again when the bytes are back.
                 let _ = ready!(self.poll_pings(cx));
                 continue;
@@ -371,8 +380,12 @@ impl Serve {
                     self.is_ending = true;
                     self.client.shared.newcomers.push(&self.client);
                 }
-                ready!(self.client.socket.poll_write_ready(cx))?;
-                continue;
+                if self.client.socket.poll_write_ready(cx)?.is_ready() {
+                    continue;
+                }
+                let spilled = READ.with_borrow_mut(|buffer| self.client.poll_spill(cx, buffer));
+                self.busyness.transferred(ready!(spilled)?);
+                return give_way(cx);
             }
             replies::give_back(wire.conn.output());
             drop(wire);
@@ -629,6 +642,7 @@ fn give_way<T>(cx: &mut Context<'_>) -> Poll<T> {
 impl Drop for Serve {
     fn drop(&mut self) {
         self.client.count_buffer(0);
+        self.client.end_spill();
         self.client.shared.client_ended(&self.client);
     }
 }

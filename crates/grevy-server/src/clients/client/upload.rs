@@ -61,7 +61,7 @@ impl Serve {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
-        ready!(client.socket.poll_read_ready(cx))?;
+        ready!(client.poll_readable(cx))?;
         let now = client.shared.clock.time();
         client.wire().upload.get_or_insert((kind, now));
         if backlog
