@@ -214,6 +214,12 @@ impl Epochs {
         Ok(())
     }
 
+    /// Like [`Epochs::mark_incomplete`], before a leader's snapshot at `zxid` gets its name.
+    pub(crate) fn announce_snapshot(&mut self, zxid: Zxid) -> Result<(), DiskError> {
+        self.incomplete = Some(incomplete::announce(&*self.disk, &self.dir, zxid)?);
+        Ok(())
+    }
+
     /// Makes it durable that the history is now that of the leader of `epoch`.
     pub fn set_current(&mut self, epoch: Epoch) -> Result<(), EpochError> {
         self.check(EpochFile::Current, self.current, epoch)?;

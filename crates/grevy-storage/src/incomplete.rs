@@ -5,10 +5,13 @@
 
 use crate::disk::{self, Disk, DiskError};
 use crate::store::list_or_nothing;
+use grevy_proto::Zxid;
 use std::path::{Path, PathBuf};
 
 const FILE: &str = "grevy.incomplete";
 const TEMPORARY: &str = "grevy.incomplete.new";
+/// Most bytes of the note that are read.
+const MAX_LEN: usize = 64;
 
 /// Whether an earlier start left the note in `dir`.
 pub(crate) fn is_there(disk: &dyn Disk, dir: &Path) -> Result<bool, DiskError> {
@@ -16,9 +19,31 @@ pub(crate) fn is_there(disk: &dyn Disk, dir: &Path) -> Result<bool, DiskError> {
     Ok(names.iter().any(|name| name == FILE))
 }
 
-/// Leaves the note, durably, and says where it is.
+/// Leaves the note, durably, and says where it is. An announced snapshot stays in the note.
 pub(crate) fn write(disk: &dyn Disk, dir: &Path) -> Result<PathBuf, DiskError> {
-    disk::replace_file(disk, dir, FILE, TEMPORARY, b"")?;
+    replace(disk, dir, &content(disk, dir)?)
+}
+
+/// Like [`write()`], and announces a leader's snapshot at `zxid`.
+pub(crate) fn announce(disk: &dyn Disk, dir: &Path, zxid: Zxid) -> Result<PathBuf, DiskError> {
+    replace(disk, dir, line(zxid).as_bytes())
+}
+
+/// Whether the note announces a snapshot at `zxid`.
+pub(crate) fn announces(disk: &dyn Disk, dir: &Path, zxid: Zxid) -> Result<bool, DiskError> {
+    Ok(content(disk, dir)? == line(zxid).as_bytes())
+}
+
+fn line(zxid: Zxid) -> String {
+    format!("{:#x}\n", zxid.0)
+}
+
+fn content(disk: &dyn Disk, dir: &Path) -> Result<Vec<u8>, DiskError> {
+    Ok(disk::read_small(disk, &path(dir), MAX_LEN)?.unwrap_or_default())
+}
+
+fn replace(disk: &dyn Disk, dir: &Path, content: &[u8]) -> Result<PathBuf, DiskError> {
+    disk::replace_file(disk, dir, FILE, TEMPORARY, content)?;
     Ok(path(dir))
 }
 

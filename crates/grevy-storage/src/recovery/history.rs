@@ -6,6 +6,7 @@ use super::survey::{Recovery, Survey, Trust};
 use super::{Damage, Note, Recover, RecoveryError, Rejected};
 use crate::aside::MAX_UNDER_WAY;
 use crate::disk::{DiskError, OpenMode};
+use crate::incomplete;
 use crate::log::follows;
 use crate::snapshot::{self, Candidate, Compression, Fed, Looks, SnapshotInfo};
 use grevy_proto::{Epoch, Zxid};
@@ -311,6 +312,7 @@ impl Recovery<'_> {
             holds = newest.map(|newest| newest.zxid);
             if let Some(holds) = holds.filter(|holds| *holds != candidate.zxid)
                 && (!has_name || self.is_doubtful(survey, candidate.zxid, holds, &replayed))
+                && !incomplete::announces(disk, self.snapshots, candidate.zxid)?
             {
                 return Ok(Loaded::Other(holds));
             }

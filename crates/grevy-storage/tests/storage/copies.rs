@@ -7,7 +7,7 @@ use grevy_storage::purge::Order;
 use grevy_storage::recovery::RecoveryError;
 use grevy_storage::snapshot::Trailers;
 use grevy_storage::testing::MemDisk;
-use grevy_storage::{Compression, Dirs, OpenOptions, Opened, Store};
+use grevy_storage::{Compression, Dirs, OpenOptions, Opened, Replaced, Store};
 use std::path::Path;
 
 /// A server that is written to while somebody copies its files.
@@ -505,6 +505,37 @@ fn a_leader_s_snapshot_without_trailers_keeps_the_zxid_in_its_name() {
     disk.put(path("currentEpoch"), b"16");
     let (recovered, _) = look_at_tree(&disk, member()).unwrap();
     assert_eq!(recovered.start.zxid(), z(18, 3));
+}
+
+/// A member that gets lost data back has not promised the leader's epoch.
+#[test]
+fn a_leader_s_snapshot_without_trailers_and_promise_keeps_its_zxid_through_a_crash() {
+    let (name, plain) = (z(18, 3), Compression::None);
+    let file = tree_snapshot(name, z(17, 3), Trailers::None, plain);
+    // The body lies between the header and the seal.
+    let body = &file[16..file.len() - 13];
+    for step in 0.. {
+        let disk = MemDisk::new();
+        let (mut it, _) = open_with(&disk, member()).unwrap();
+        let mut writer = it.store.receive_snapshot(name, plain, 1).unwrap();
+        writer.write(body).unwrap();
+        let sealed = writer.seal(Trailers::None).unwrap();
+        disk.crash_at(disk.ops() + step);
+        let (log, epochs) = (&mut it.log, &mut it.epochs);
+        let done = it
+            .store
+            .install(sealed, name, log, epochs, [], Replaced::Included);
+        drop(it);
+        disk.crash(step);
+        let last = look_at_tree(&disk, member()).unwrap().0.start.zxid();
+        assert!(
+            last == name || last <= Zxid::ZERO && done.is_err(),
+            "{step}: {last}"
+        );
+        if done.is_ok() {
+            break;
+        }
+    }
 }
 
 #[test]
