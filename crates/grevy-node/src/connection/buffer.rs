@@ -11,6 +11,8 @@ use grevy_tree::LongData;
 
 /// Events do not make a tail grow that has so many bytes. A few bytes would double the memory of a long answer, and copy it.
 const LONG_TAIL: usize = 64 << 10;
+/// Long data are not copied behind so many bytes. Only answers that had no room get there, and a thousand may follow.
+const MOST_BEFORE_COPY: usize = 2 << 20;
 
 /// The output of a connection, in pieces. Most often, there is just one piece: the *tail*, to which all is appended.
 /// Events that many connections share are pieces of their own, and end the tail before them. The same holds for long data of znodes.
@@ -29,7 +31,7 @@ struct Earlier {
     shared: usize,
     /// Capacity of the other pieces.
     own: usize,
-    /// Number of pieces with long data.
+    /// Bytes of the pieces with long data.
     data: usize,
 }
 
@@ -73,6 +75,13 @@ impl Piece {
         }
     }
 
+    fn data_len(&self) -> usize {
+        match self {
+            Self::Data(it) => it.data.bytes().len(),
+            _ => 0,
+        }
+    }
+
     /// Bytes of the connection's own memory, and bytes that are shared.
     fn sizes(&self) -> (usize, usize) {
         match self {
@@ -90,7 +99,7 @@ impl Earlier {
         let (own, shared) = piece.sizes();
         self.own += own;
         self.shared += shared;
-        self.data += usize::from(matches!(piece, Piece::Data(_)));
+        self.data += piece.data_len();
         self.pieces.push_back(piece);
     }
 
@@ -110,7 +119,7 @@ impl Earlier {
         let (own, shared) = piece.sizes();
         self.own -= own;
         self.shared -= shared;
-        self.data -= usize::from(matches!(piece, Piece::Data(_)));
+        self.data -= piece.data_len();
     }
 
     /// Counts the memory of long data anew, after waiving it if `waives`.
@@ -174,7 +183,12 @@ impl OutputBuffer {
 
     /// Whether there are long data of a znode, which need a [recount](Self::recount_data) from time to time.
     pub fn has_data(&self) -> bool {
-        self.earlier.as_ref().is_some_and(|it| it.data > 0)
+        self.data_len() > 0
+    }
+
+    /// Number of bytes that are long data of znodes, and no copies.
+    pub(super) fn data_len(&self) -> usize {
+        self.earlier.as_ref().map_or(0, |it| it.data)
     }
 
     /// Updates the [memory](Self::memory) of long data. Other readers may have come or gone, or the znode may have changed.
@@ -195,7 +209,7 @@ impl OutputBuffer {
 
     /// Fills a gap in the tail without a copy. Copies behind much other output, which could not be compared otherwise.
     pub(super) fn fill(&mut self, gap: Gap) {
-        if self.uncompared() >= LongData::SHORTEST {
+        if (LongData::SHORTEST..MOST_BEFORE_COPY).contains(&self.uncompared()) {
             return gap.copy_into(&mut self.tail);
         }
         let Gap { at, data } = gap;

@@ -85,3 +85,29 @@ fn a_long_list_can_be_compared_although_a_long_value_follows() {
     let answer = GetDataResponse::from_bytes(&frames[1].body).unwrap();
     assert!(answer.data == Some(&[1; LEN]));
 }
+
+#[test]
+fn reads_between_writes_are_all_answered_although_another_client_has_made_the_value_long() {
+    // A list before the values makes the first ones copies.
+    for name_len in [1, LEN] {
+        let (mut world, writer) = with_value(10);
+        world.create(writer, &format!("/a/{}", "x".repeat(name_len)), 0);
+        world.sync();
+        let (client, _) = world.connect();
+        world.read(client, OpCode::GetChildren, "/a", false);
+        world.set(writer, "/a", &vec![2; 10 * LEN]);
+        for _ in 0..50 {
+            world.set(client, "/", b"");
+            world.read(client, OpCode::GetData, "/a", false);
+        }
+        world.set(client, "/", b"");
+        world.sync();
+        assert_eq!(world.closing(client), None);
+        assert!(tenths(&world, client) < 2000);
+        let frames = world.frames(client);
+        assert_eq!(
+            frames.iter().filter(|it| it.body.len() > 10 * LEN).count(),
+            50
+        );
+    }
+}
