@@ -24,6 +24,8 @@ const LONG_ANSWER: usize = 2_500_000;
 const LONG_LIST: usize = LONG_ANSWER / 4;
 /// Lists are not answered together with earlier writes from this expected length on: 5,000 children.
 const LONG_BEHIND_WRITES: usize = LONG_ANSWER / 10;
+/// A search among ephemeral znodes waits for earlier writes from this expected length on: 330 znodes.
+const LONG_SEARCH: usize = 16 << 10;
 /// Requests with this much work or more have the same place in line, so that none waits for many rounds of others.
 const LAST: usize = LISTED << 20;
 
@@ -69,8 +71,10 @@ pub(super) fn would_delay_writes<W>(
     view: View<'_, W>,
 ) -> bool {
     match op {
-        // The writes may add any number of znodes to search.
-        OpCode::GetEphemerals => true,
+        // The writes may add znodes to search. A create is about as long as an entry of the answer.
+        OpCode::GetEphemerals => {
+            answer_len(op, frame, conn, view) + conn.bytes_under_way() >= LONG_SEARCH
+        }
         OpCode::GetChildren | OpCode::GetChildren2 | OpCode::GetAcl | OpCode::FilteredList => {
             answer_len(op, frame, conn, view) >= LONG_BEHIND_WRITES
         }
@@ -364,5 +368,11 @@ mod tests {
             let tree = tree_of(&znodes[..count]);
             assert_eq!(judge(would_delay_writes, 0, op, &record, &tree), expected);
         }
+    }
+
+    #[test]
+    fn a_search_among_few_ephemeral_znodes_would_not_delay_writes() {
+        let (op, tree) = (OpCode::GetEphemerals, tree_of(&[]));
+        assert!(!judge(would_delay_writes, 0, op, &"/".to_bytes(), &tree));
     }
 }
