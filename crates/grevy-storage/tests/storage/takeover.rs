@@ -545,6 +545,22 @@ fn epochs_and_history_must_fit() {
 }
 
 #[test]
+fn an_epoch_file_that_ends_within_its_number_counts_as_damaged() {
+    let (disk, mut opened) = begun();
+    opened.epochs.set_accepted(Epoch(17)).unwrap();
+    opened.epochs.set_current(Epoch(17)).unwrap();
+    append(&mut opened.log, [z(16, 1)]);
+    opened.log.commit().unwrap();
+    drop(opened);
+    for name in ["acceptedEpoch", "currentEpoch"] {
+        let disk = disk.fork();
+        disk.rot(&path(name), |bytes| bytes.truncate(1));
+        let (opened, _) = open_with(&disk, member()).unwrap();
+        assert!(opened.recovered.is_incomplete, "{name}");
+    }
+}
+
+#[test]
 fn snapshots_that_do_not_load() {
     let damaged = |zxid: Zxid| {
         let mut snapshot = java_snapshot(zxid);
