@@ -78,7 +78,7 @@ pub struct Election {
     trusts: bool,
     /// See [`Election::go_on_without`].
     lost: BTreeSet<ServerId>,
-    /// How long an emptied server waits for silent voters; see [`Election::may_hear_of_another`].
+    /// The end of the wait for silent voters that may have data.
     patience: Option<Time>,
     interval: Duration,
     resend_at: Time,
@@ -217,7 +217,8 @@ impl Election {
             self.finalize_at,
             shunned_until,
             put_off_until,
-            self.patience.filter(|_| self.is_in_doubt()),
+            self.patience
+                .filter(|_| self.is_in_doubt() || !self.rejected().is_empty()),
         ];
         (!self.over).then_some(due.into_iter().flatten().min()?)
     }
@@ -247,8 +248,8 @@ impl Election {
             return;
         }
         self.end_shunning(now);
-        if self.patience.take_if(|until| now >= *until).is_some() && self.is_in_doubt() {
-            self.reconsider();
+        if self.patience.is_some_and(|until| now >= until) {
+            self.end_patience();
         }
         if self.put_off.take_if(|(_, until)| now >= *until).is_some() {
             self.reconsider_established();

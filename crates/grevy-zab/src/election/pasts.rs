@@ -5,7 +5,7 @@
 use super::Election;
 use super::candidate::VoterStatus;
 use super::vote::{Record, Vote};
-use crate::past::{Holds, Past, Voters, differ};
+use crate::past::{Holds, Origin, Past, Voters, differ};
 use crate::time::Time;
 use alloc::collections::BTreeSet;
 use grevy_proto::election::{Notification, PeerState};
@@ -72,8 +72,27 @@ impl Election {
         voters.chain(own).any(|(other, past)| {
             let outdoes = || past.outdoes(server, blank) && !self.has_newer(blank, past);
             let outgrows = || past.outgrows(blank) && (past.is_written() || all_are_there());
-            !self.cannot_reach(*other) && (outdoes() || outgrows())
+            // Within one history, a quorum has all that was acknowledged. A frozen server then counts like a dead one.
+            let number = past.origin.number;
+            let is_same = number > Origin::BEGUN_ALONE && number == blank.origin.number;
+            let is_gone = self.cannot_reach(*other) || is_same && self.stays_away(*other);
+            !is_gone && (outdoes() || outgrows())
         })
+    }
+
+    /// Whether another voter has been waited for, and takes no part in this election.
+    fn stays_away(&self, server: ServerId) -> bool {
+        let looks = self.peers.get(&server).is_some_and(|peer| peer.looks);
+        self.patience.is_none() && server != self.candidate.id && !looks
+    }
+
+    /// Ends the wait for silent voters.
+    pub(super) fn end_patience(&mut self) {
+        let rejected = self.rejected();
+        self.patience = None;
+        if self.is_in_doubt() || self.rejected() != rejected {
+            self.reconsider();
+        }
     }
 
     /// Whether both this server and `server` have data, of different histories. If this one was away when
@@ -122,7 +141,7 @@ impl Election {
     }
 
     /// Returns the servers for which this server does not vote, whatever votes it hears.
-    fn rejected(&self) -> BTreeSet<ServerId> {
+    pub(super) fn rejected(&self) -> BTreeSet<ServerId> {
         let voters = self.memberships.voters().into_iter();
         let is_rejected = |voter: &ServerId| self.is_outdone(*voter) || self.is_excluded(*voter);
         voters.filter(is_rejected).collect()

@@ -382,3 +382,30 @@ fn a_new_server_that_awaits_a_history_goes_back_to_an_earlier_round() {
     let told = outputs(&mut election);
     assert_eq!(told.last().map(String::as_str), Some("=1.7.2@0 by 1,2"));
 }
+
+/// Server 3 alone has logged the first write, and is frozen.
+#[test]
+fn blank_servers_stop_waiting_for_a_silent_one_only_if_that_has_their_history() {
+    let numbered = |number, holds, end| {
+        let mut past = past_end(holds, 1, end);
+        past.origin.number = number;
+        past
+    };
+    for (number, expected) in [(77, true), (78, false)] {
+        let mut election = start(3, VoterStatus::Normal);
+        let blank = numbered(77, Holds::Sessions, 5);
+        let frozen = (ServerId(3), numbered(number, Holds::Data, 6));
+        election.know(blank.clone(), [frozen]);
+        hear(&mut election, 2, "1.5.2@1", &blank);
+        let end = at(0) + CONFIG.begin_wait + CONFIG.finalize_wait;
+        while let Some(now) = election.next_timeout().filter(|it| *it <= end) {
+            election.handle_timeout(now);
+        }
+        let told = outputs(&mut election);
+        assert_eq!(
+            told.contains(&"=1.5.2@1 by 1,2".into()),
+            expected,
+            "{told:?}"
+        );
+    }
+}
