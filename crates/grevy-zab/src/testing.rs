@@ -44,6 +44,21 @@ pub(crate) fn agreed_member(base: Zxid, last: Zxid) -> Peer {
     recovered(agreed, 1, base, last, Epoch(1), VoterStatus::Normal)
 }
 
+/// Server 1, which leads epoch 2 as the only voter.
+pub(crate) fn only_voter() -> Peer {
+    let members = EnsembleMembers::parse("server.1=a:1:2").unwrap();
+    let mut peer = recovered(
+        members,
+        1,
+        at(1, 3),
+        at(1, 7),
+        Epoch(1),
+        VoterStatus::Normal,
+    );
+    save(&mut peer);
+    peer
+}
+
 /// Server 1 with a copy of its history, from which something may be missing.
 pub(crate) fn incomplete(base: Zxid, last: Zxid) -> Peer {
     let members = EnsembleMembers::parse(MEMBERS).unwrap();

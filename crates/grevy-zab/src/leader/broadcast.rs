@@ -6,6 +6,7 @@ use crate::common::Common;
 use crate::history::{LogEntry, OutOfOrder};
 use crate::membership::EnsembleMembers;
 use crate::output::{LinkId, Output};
+use crate::past::Voters;
 use crate::time::Time;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -71,6 +72,10 @@ impl Leader {
         if let Some(configuration) = configuration {
             self.reconfiguration = Some((zxid, configuration.clone()));
             common.propose_configuration(configuration);
+            // After a crash, an only voter would defend its data against a leader among the new ones.
+            if common.voters.as_ref().is_some_and(Voters::is_one) {
+                common.keep_voters();
+            }
         }
         if zxid == self.last_sent() {
             self.send_proposal(common, now, zxid, &entry);
@@ -261,7 +266,6 @@ impl Leader {
         if let Some((membership, leader)) = activated {
             self.activates = Some(zxid);
             common.activate(Some(membership));
-            // This server may have been the only one to agree until now.
             common.keep_voters();
             match leader == common.me {
                 true => self.send_held(common, now, zxid),

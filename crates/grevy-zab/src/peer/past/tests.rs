@@ -1,6 +1,6 @@
 use super::*;
 use crate::output::{LinkId, Output, Part};
-use crate::testing::{at, elected, follower, member, outputs, save, says, warnings};
+use crate::testing::{at, elected, follower, member, only_voter, outputs, save, says, warnings};
 use alloc::vec::Vec;
 use grevy_proto::quorum::Packet;
 
@@ -276,4 +276,19 @@ fn a_restored_server_abstains_until_it_is_filled() {
         peer.epochs_saved(Time(1), epochs);
         assert_eq!(peer.abstains(), expected, "{current}");
     }
+}
+
+#[test]
+fn an_only_voter_saves_the_new_voters_before_it_logs_their_configuration() {
+    let (mut peer, zxid) = (only_voter(), at(2, 1));
+    assert!(peer.keeps_own_data());
+    let two = crate::EnsembleMembers::parse("server.1=a:1:2\nserver.2=b:1:2").unwrap();
+    let two = Some(two.with_version(zxid.0).into());
+    peer.propose(Time(0), zxid, [].into(), two).unwrap();
+    assert!(!peer.keeps_own_data());
+    let ordered = outputs(&mut peer);
+    assert!(matches!(
+        ordered[..],
+        [.., Output::SaveEpochs { .. }, Output::Append { .. }]
+    ));
 }
