@@ -23,6 +23,7 @@ mod handshake;
 mod identities;
 mod looking_back;
 pub mod notebook;
+mod own_writes;
 mod pings;
 mod reason;
 mod sasl;
@@ -490,6 +491,7 @@ impl Connection {
                 };
                 let ids = auth::len(&self.ids);
                 let events = self.note_write(op, reader.rest(), view);
+                self.unanswered.writes.add(op, reader.rest());
                 self.unanswered.submit(Submitted {
                     xid: header.xid,
                     op,

@@ -48,7 +48,7 @@ impl Connection {
 
     /// Estimates the length of a read's answer in bytes, rather too high than too low.
     pub fn expected_len<W>(&self, op: OpCode, reader: Reader<'_>, view: View<'_, W>) -> usize {
-        let own = self.unanswered.longest();
+        let own = self.unanswered.writes.shown_by(op, reader.rest());
         match self.speaks {
             _ if op == OpCode::WhoAmI => {
                 auth::len(&self.ids) + reads::expected_len(op, reader, self.session, own, view)

@@ -2,6 +2,7 @@
 
 use super::dialect;
 use super::notebook::LONGEST_PATH;
+use super::own_writes::OwnWrites;
 use crate::read_ahead::ReadAhead;
 use crate::time::Time;
 use alloc::boxed::Box;
@@ -72,8 +73,8 @@ pub(super) struct Unanswered {
     weight: usize,
     /// Bytes of the reads among them, and expected bytes of their answers.
     expected: usize,
-    /// Longest frame submitted since the queue was last empty, in bytes.
-    longest: usize,
+    /// The writes since the queue was last empty.
+    pub(super) writes: OwnWrites,
     /// Paths of the requests that the node has, one after the other: its answers do not name them.
     paths: VecDeque<u8>,
     /// Frames of the reads, one after the other. Blocks of their own would mostly be freed by another thread, which is slow.
@@ -108,11 +109,6 @@ impl Unanswered {
 
     pub(super) fn expected(&self) -> usize {
         self.expected
-    }
-
-    /// Most bytes of data that the client itself may be about to set.
-    pub(super) fn longest(&self) -> usize {
-        self.longest
     }
 
     /// Number of those that the node has and that get a reply.
@@ -152,7 +148,6 @@ impl Unanswered {
         self.bytes += request.bytes;
         self.submitted_bytes += request.bytes;
         self.weight += request.weight;
-        self.longest = self.longest.max(request.len);
         self.requests.push_back(Request::Submitted(request));
     }
 
@@ -266,7 +261,7 @@ impl Unanswered {
     #[inline]
     fn note_end(&mut self) {
         if self.requests.is_empty() {
-            self.longest = 0;
+            self.writes = OwnWrites::default();
             if self.requests.capacity() > IDLE_ROOM {
                 self.requests = VecDeque::new();
             }

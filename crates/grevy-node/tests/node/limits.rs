@@ -155,6 +155,25 @@ fn no_more_reads_are_taken_behind_a_write_than_there_is_room_for() {
 }
 
 #[test]
+fn a_long_value_under_way_is_expected_only_in_answers_that_may_show_it() {
+    for (op, path, expected) in [
+        (OpCode::GetData, "/small", true),
+        (OpCode::GetData, "/", false),
+        (OpCode::GetChildren, "/small", false),
+        (OpCode::GetAcl, "/small", false),
+    ] {
+        let (mut world, client) = reader();
+        world.set(client, "/small", &[0; SIZE]);
+        world.read(client, op, path, false);
+        assert_eq!(
+            world.bytes_expected(client) > SIZE,
+            expected,
+            "{op:?} {path}"
+        );
+    }
+}
+
+#[test]
 fn answers_with_long_names_are_expected_to_be_long() {
     let name = "x".repeat(SIZE);
     let ops = [
