@@ -67,6 +67,12 @@ impl Budget {
         self.part(4).clamp(16 * MIB, 128 * MIB)
     }
 
+    /// Like [`Budget::output`], with room for 32 answers of `max_buffer` bytes if there is much memory.
+    pub(crate) fn output_with(self, max_buffer: usize) -> usize {
+        let most = self.waiting() / 4 * 3;
+        max_buffer.saturating_mul(32).min(most).max(self.output())
+    }
+
     /// Output and requests together, while their clients wait for the server.
     pub(crate) fn waiting(self) -> usize {
         (self.memory.unwrap_or(0) / 8).clamp(self.output(), 512 * MIB)

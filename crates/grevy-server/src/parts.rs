@@ -150,7 +150,10 @@ impl Parts {
                 tree: driver.tree.clone(),
                 watches: driver.watches.clone(),
                 clients: driver.clients.clone(),
-                backlog: Backlog::new(process::memory_limit()),
+                backlog: Backlog::with_max_buffer(
+                    process::memory_limit(),
+                    config.limits.max_buffer as usize,
+                ),
                 client_port: driver.client_port.clone(),
                 tls: given.tls,
                 handshakes: AtomicUsize::new(0),

@@ -36,6 +36,8 @@ use tokio::sync::Notify;
 pub const LARGE_OUTPUT: usize = 64 << 10;
 /// Bytes of one client's output from which on writers wait for it. At eight times as much, events get it cut off.
 const MUCH: usize = 4 << 20;
+/// Bytes of output that are much for all clients together, whatever the limit.
+const MUCH_FOR_ALL: usize = 32 << 20;
 /// Answers with this many bytes or more have the same place in line, so that none waits for many rounds of others.
 const LAST: usize = 1 << 20;
 /// Fewer bytes than this are not counted: most connections hold them only for a moment.
@@ -124,6 +126,17 @@ impl Backlog {
         }
     }
 
+    /// Like [`Backlog::new`], for a server with this `jute.maxbuffer`. A few long answers must not make memory short.
+    pub(crate) fn with_max_buffer(memory: u64, max_buffer: usize) -> Self {
+        let limit = Budget::of(memory).output_with(max_buffer);
+        let room = AtomicUsize::new(limit);
+        Self {
+            limit,
+            room,
+            ..Self::new(memory)
+        }
+    }
+
     /// Notes how many bytes the other uses leave. With few, long answers wait sooner. A quarter of the room always stays.
     pub(super) fn fit_into(&self, bytes: usize) {
         // Buffers that grow take half as much again.
@@ -160,7 +173,8 @@ impl Backlog {
 
     /// Whether all clients together have much output. Shared bytes count for each that reads.
     pub(super) fn has_much_output(&self) -> bool {
-        self.output.load(Ordering::Relaxed) + self.shared.load(Ordering::Relaxed) > self.short() / 2
+        let bytes = self.output.load(Ordering::Relaxed) + self.shared.load(Ordering::Relaxed);
+        bytes > MUCH_FOR_ALL.min(self.short() / 2)
     }
 
     /// The bytes that slow clients take up, and the most that they may.
@@ -659,5 +673,12 @@ mod tests {
         assert!(sending.is_too_much(&backlog, at(500), || true));
         assert_eq!(Backlog::new(1 << 30).most, LIMIT);
         assert_eq!(Backlog::new(2 << 30).most, 2 * LIMIT);
+    }
+
+    #[test]
+    fn a_large_jute_maxbuffer_raises_the_limit_as_far_as_there_is_memory() {
+        let limit = |(gib, mib): (u64, usize)| Backlog::with_max_buffer(gib << 30, mib << 20).limit;
+        let limits = [(16, 1), (16, 10), (16, 100), (2, 100), (1, 100), (0, 100)].map(limit);
+        assert_eq!(limits.map(|it| it >> 20), [128, 320, 384, 192, 128, 128]);
     }
 }
