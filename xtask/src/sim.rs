@@ -1,17 +1,18 @@
 //! `cargo xtask sim`: runs the simulation with many seeds, or one seed in detail.
 
 use grevy_sim::counts::Counts;
-use grevy_sim::{Bug, Options};
+use grevy_sim::{Bug, Options, Outcome};
 use grevy_sim_recipes::Recipe;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 const USAGE: &str = "\
-usage: cargo xtask sim [--recipes [--recipe NAME]] [--minutes N | --seeds N] [--from SEED]
-                       [--bug NAME] [--keep-going]
-       cargo xtask sim [--recipes [--recipe NAME]] --seed SEED [--trace] [--bug NAME]
+usage: cargo xtask sim [--turmoil | --recipes [--recipe NAME]] [--minutes N | --seeds N]
+                       [--from SEED] [--bug NAME] [--keep-going]
+       cargo xtask sim [--turmoil | --recipes [--recipe NAME]] --seed SEED [--trace] [--bug NAME]
 
 Runs the simulation with one seed after another, until the time is up or a run fails.
+  --turmoil      aim many faults at single steps of elections
   --recipes      simulate recipes and servers, instead of servers alone
   --recipe NAME  simulate one recipe, such as Lock; all in turn if not given
   --minutes N    run for N minutes; 1 if not given
@@ -35,6 +36,7 @@ struct Args {
 /// Kinds of simulations.
 enum Kind {
     Servers(Option<Bug>),
+    Turmoil(Option<Bug>),
     Recipes(Option<Recipe>, Option<grevy_sim_recipes::Bug>),
 }
 
@@ -51,24 +53,33 @@ struct Report {
     failure: String,
 }
 
+impl From<Outcome> for Report {
+    fn from(outcome: Outcome) -> Self {
+        Self {
+            seed: outcome.options.seed,
+            drawn: format!("{:?}", outcome.options),
+            failure: outcome.failure(),
+            broken: in_short(&outcome.violations),
+            counts: outcome.counts,
+            hash: outcome.hash,
+            void: outcome.void.map(str::to_owned),
+        }
+    }
+}
+
 impl Kind {
     fn run(&self, seed: u64, print: bool) -> Report {
         match self {
-            Self::Servers(bug) => {
-                let outcome = grevy_sim::run(Options {
-                    bug: *bug,
-                    print,
-                    ..Options::draw(seed)
-                });
-                Report {
-                    seed,
-                    drawn: format!("{:?}", outcome.options),
-                    failure: outcome.failure(),
-                    broken: in_short(&outcome.violations),
-                    counts: outcome.counts,
-                    hash: outcome.hash,
-                    void: outcome.void.map(str::to_owned),
-                }
+            Self::Servers(bug) => Report::from(grevy_sim::run(Options {
+                bug: *bug,
+                print,
+                ..Options::draw(seed)
+            })),
+            Self::Turmoil(bug) => {
+                let mut report = Report::from(grevy_sim::scenes::turmoil(seed, *bug, print));
+                // The text ends with the command that repeats the run.
+                report.failure += " --turmoil";
+                report
             }
             Self::Recipes(recipe, bug) => {
                 let recipe = recipe.unwrap_or(Recipe::of_seed(seed));
@@ -121,7 +132,7 @@ pub fn main(args: Vec<String>) -> ExitCode {
 }
 
 fn parse(args: &[String]) -> Result<Args, String> {
-    let (mut recipes, mut recipe, mut bug) = (false, None, None);
+    let (mut turmoil, mut recipes, mut recipe, mut bug) = (false, false, None, None);
     let mut parsed = Args {
         kind: Kind::Servers(None),
         minutes: 1.0,
@@ -147,23 +158,26 @@ fn parse(args: &[String]) -> Result<Args, String> {
             "--seed" => parsed.seed = Some(number(value()?)?),
             "--trace" => parsed.trace = true,
             "--keep-going" => parsed.keep_going = true,
+            "--turmoil" => turmoil = true,
             "--recipes" => recipes = true,
             "--recipe" => recipe = Some(value()?),
             "--bug" => bug = Some(value()?),
             _ => return Err(format!("unknown argument {arg}")),
         }
     }
-    parsed.kind = match recipes || recipe.is_some() {
-        true => recipes_of(recipe, bug)?,
-        false => Kind::Servers(match bug {
-            Some(name) => Some(Bug::parse(name).ok_or_else(|| {
-                let names = Bug::ALL.iter().map(|bug| bug.name());
-                none_of(name, names)
-            })?),
-            None => None,
-        }),
+    parsed.kind = match (turmoil, recipes || recipe.is_some()) {
+        (true, true) => return Err("--turmoil runs no recipes; choose one of both".to_owned()),
+        (true, false) => Kind::Turmoil(bug_of(bug)?),
+        (false, true) => recipes_of(recipe, bug)?,
+        (false, false) => Kind::Servers(bug_of(bug)?),
     };
     Ok(parsed)
+}
+
+fn bug_of(name: Option<&String>) -> Result<Option<Bug>, String> {
+    let names = || Bug::ALL.iter().map(|bug| bug.name());
+    name.map(|name| Bug::parse(name).ok_or_else(|| none_of(name, names())))
+        .transpose()
 }
 
 fn recipes_of(recipe: Option<&String>, bug: Option<&String>) -> Result<Kind, String> {
@@ -235,7 +249,8 @@ fn many(args: &Args) -> ExitCode {
                 println!("{}", report.failure);
                 return ExitCode::FAILURE;
             }
-            for broken in &report.broken {
+            // Later violations mostly follow from the first ones.
+            for broken in report.broken.iter().take(3) {
                 println!("seed {}: {broken}", report.seed);
             }
         }

@@ -150,7 +150,7 @@ impl Ensemble {
                 // An `initLimit` of an hour brings the default of a minute.
                 max_interval: (tick * self.init_ticks / 60).max(Duration::from_secs(2)),
                 finalize_wait: Duration::from_millis(200),
-                begin_wait: tick * self.init_ticks,
+                begin_wait: (tick * self.init_ticks).min(Duration::from_secs(20)),
                 reconfig: self.reconfig,
             },
             commit_log: self.commit_log,

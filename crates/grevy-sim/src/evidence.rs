@@ -7,7 +7,7 @@ use std::ops::Bound::{Excluded, Included};
 use std::sync::Arc;
 
 /// One server's history.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Evidence {
     /// Transactions handed to the server's log and not truncated, by zxid.
     pub known: BTreeMap<i64, Arc<[u8]>>,
@@ -28,7 +28,7 @@ pub struct Evidence {
 }
 
 /// A history that may still be on the disk, although the server is truncating or replacing it.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Replaced {
     /// As in [`Evidence`].
     pub known: BTreeMap<i64, Arc<[u8]>>,
@@ -185,7 +185,8 @@ impl Ledger {
             evidence.known.extend(behind);
         }
         evidence.known.split_off(&(last + 1));
-        for holders in self.holders.values_mut() {
+        // No leader can know that a disk was lost after its acknowledgement. That counts until the server takes a snapshot.
+        for holders in self.holders.values_mut().filter(|_| !evidence.is_damaged) {
             holders.remove(&server);
         }
         for zxid in evidence.known.range(committed + 1..).map(|(zxid, _)| *zxid) {

@@ -10,7 +10,7 @@ use grevy_storage::testing::Fault;
 
 /// A kind of fault. Unless noted otherwise, it hits one server, drawn at random.
 #[derive(Debug, Clone, Copy)]
-enum Kind {
+pub(crate) enum Kind {
     PowerCut,
     /// Cuts the power at one of the next operations of the server's disk.
     CrashSoon,
@@ -81,8 +81,8 @@ pub fn inject(world: &mut World) {
     let World {
         ctx,
         servers,
-        clients,
         random,
+        ..
     } = world;
     ctx.schedule
         .after_micros(random.around(every), Event::Fault);
@@ -93,8 +93,19 @@ pub fn inject(world: &mut World) {
         Some(leader) if random.one_in(3) => leader,
         _ => random.index(servers.len()),
     };
-    let server = &mut servers[at];
     let (_, kind) = kinds[random.weighted(&kinds.map(|(weight, _)| weight))];
+    hit(world, kind, at, leader);
+}
+
+/// Lets a fault hit the server `at`. Some partitions are drawn around `leader`.
+pub(crate) fn hit(world: &mut World, kind: Kind, at: usize, leader: Option<usize>) {
+    let World {
+        ctx,
+        servers,
+        clients,
+        random,
+    } = world;
+    let server = &mut servers[at];
     match kind {
         Kind::PowerCut if server.is_up() => {
             ctx.counts.fault("power cut");

@@ -3,6 +3,7 @@
 
 use crate::checkers::p31;
 use crate::ensemble::is_enough;
+use crate::evidence::Evidence;
 use crate::history::Dump;
 use crate::model::dump::dump_tree;
 use crate::random::Random;
@@ -124,19 +125,17 @@ impl Rot {
     }
 }
 
-/// Damages or empties the disk of an ensemble's member. Does so only if the others are a quorum,
-/// are undamaged, and all have a history.
-pub fn strike(servers: &mut [Server], at: usize, random: &mut Random, ctx: &mut Context) {
+/// Whether an ensemble can do without the disk of one member: the others are a quorum, are undamaged, and all have a history.
+pub(crate) fn may_lose_disk(servers: &[Server], at: usize, ctx: &Context) -> bool {
     let Some(membership) = ctx.history.membership.clone() else {
-        return;
+        return false;
     };
     let evidence = &ctx.history.ledger.servers;
-    let is_struck = |s: &&Server| s.rot.is_some() || evidence[s.index].is_damaged;
     // The others must be a quorum without this server, in each configuration that may come into
     // force.
     let is_whole = |id: ServerId| {
         let other = &servers[id.0 as usize - 1];
-        other.index != at && !is_struck(&other)
+        other.index != at && !is_struck(other, ctx)
     };
     let last = ctx.history.last();
     let proposed = ctx.history.ledger.proposed.range(last + 1..);
@@ -148,10 +147,15 @@ pub fn strike(servers: &mut [Server], at: usize, random: &mut Random, ctx: &mut 
     let have_history = others
         .filter(|(other, _)| *other != at)
         .all(|(_, e)| e.durable > 0 && e.current > 0);
-    let server = &mut servers[at];
-    if !others_are_enough || !have_history {
+    others_are_enough && have_history
+}
+
+/// Damages or empties the disk of an ensemble's member, if the others can do without that disk.
+pub fn strike(servers: &mut [Server], at: usize, random: &mut Random, ctx: &mut Context) {
+    if !may_lose_disk(servers, at, ctx) {
         return;
     }
+    let server = &mut servers[at];
     if random.one_in(3) {
         server.kill(ctx);
         return server.empty_disk(ctx);
@@ -169,6 +173,45 @@ pub fn strike(servers: &mut [Server], at: usize, random: &mut Random, ctx: &mut 
             path.display()
         );
         server.mark_rotten(kind, path);
+    }
+}
+
+/// Whether the server's disk was damaged or emptied, and the server has not got over that yet.
+pub(crate) fn is_struck(server: &Server, ctx: &Context) -> bool {
+    server.rot.is_some() || ctx.history.ledger.servers[server.index].is_damaged
+}
+
+/// A copy of a server's files, made while the server may have been writing.
+pub(crate) struct DiskCopy {
+    disk: MemDisk,
+    evidence: Evidence,
+}
+
+impl DiskCopy {
+    /// `None` if no server could cope with the copy: its files are damaged, those of an only voter, or marked as new by `initialize`.
+    pub fn of(server: &Server, ctx: &Context) -> Option<Self> {
+        let peer = server.node()?.peer();
+        let is_unfit =
+            is_struck(server, ctx) || peer.keeps_own_data() || peer.epochs().current.0 == 0;
+        (!is_unfit).then(|| Self {
+            disk: server.disk.copied(),
+            evidence: ctx.history.ledger.servers[server.index].clone(),
+        })
+    }
+
+    /// Kills the server, and replaces its files by this copy.
+    pub fn put_back(mut self, server: &mut Server, ctx: &mut Context) {
+        trace!(
+            ctx.trace,
+            ctx.schedule.now(),
+            "s{} copy put back",
+            server.index
+        );
+        ctx.counts.fault("copy put back");
+        server.kill(ctx);
+        (server.disk, server.rot) = (self.disk, None);
+        self.evidence.is_damaged = true;
+        ctx.history.ledger.servers[server.index] = self.evidence;
     }
 }
 

@@ -18,6 +18,7 @@ mod room;
 mod routes;
 mod sessions;
 mod strange;
+mod turmoil;
 mod unknown_epoch;
 
 pub use aside::{lagging, with_other_data};
@@ -41,6 +42,7 @@ pub use room::full_together;
 pub use routes::{Sessions, changing_masters};
 pub use sessions::{Deafness, deaf_servers};
 pub use strange::emptied_beside_strange_data;
+pub use turmoil::turmoil;
 pub use unknown_epoch::unknown_epoch;
 
 use crate::ensemble::Ensemble;

@@ -85,7 +85,7 @@ pub struct Server {
     node_config: Arc<grevy_node::NodeConfig>,
     pub(crate) tree_config: TreeConfig,
     /// The ensemble's members by the configuration files.
-    members: Option<Memberships>,
+    pub(crate) members: Option<Memberships>,
     /// The version of a configuration that could not be written to the files.
     unwritten: Option<i64>,
     /// Whether this server takes its learners for Java servers.

@@ -8,7 +8,7 @@ use grevy_sim::scenes::{
     emptied_beside_strange_data, frozen_before_newleader, full_together, heir_that_stands_still,
     held_lock, interrupted_elections, java_learners, lagging, lagging_and_damaged, leader_cut_off,
     leader_removed, lost_for_good, one_becomes_three, passing_data, restored_and_down,
-    restored_while_running, rolling_restart, two_emptied, unknown_epoch, unreachable_heir,
+    restored_while_running, rolling_restart, turmoil, two_emptied, unknown_epoch, unreachable_heir,
     vote_given_back, with_other_data,
 };
 use std::time::Duration;
@@ -63,6 +63,28 @@ fn interrupted_elections_end_long_before_the_init_limit() {
             );
         }
     }
+}
+
+#[test]
+fn faults_at_single_steps_of_elections_lose_nothing_and_leave_a_bare_quorum_its_leader() {
+    let mut bare_quorums = 0;
+    for seed in 1..=10 {
+        let outcome = turmoil(seed, None, false);
+        assert!(
+            outcome.violations.is_empty(),
+            "{} --turmoil",
+            outcome.failure()
+        );
+        bare_quorums += outcome.counts.of("bare quorums");
+    }
+    assert!(bare_quorums >= 8);
+}
+
+#[test]
+fn a_vote_without_history_is_seen_in_turmoil() {
+    let bug = Some(Bug::VotesWithoutHistory);
+    let mut found = (1..=200).flat_map(|seed| turmoil(seed, bug, false).violations);
+    assert!(found.any(|it| it.property == "P26"));
 }
 
 #[test]

@@ -4,6 +4,7 @@
 use crate::server::Server;
 use crate::world::World;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// Checks a world in which nothing has gone wrong for long enough.
 pub fn check(world: &mut World) {
@@ -12,6 +13,18 @@ pub fn check(world: &mut World) {
     {
         world.ctx.history.violate(property, what);
     }
+}
+
+/// Runs a healed world until everything has recovered. Reports a violation if that takes longer than `limit`.
+pub fn await_recovery(world: &mut World, limit: Duration) {
+    let end = world.ctx.schedule.now() + limit;
+    while world.ctx.history.violations.is_empty() && world.ctx.schedule.now() < end {
+        world.run_for(Duration::from_secs(1));
+        if judge(world).is_ok() {
+            return;
+        }
+    }
+    check(world);
 }
 
 fn judge(world: &mut World) -> Result<(), (&'static str, String)> {

@@ -133,7 +133,11 @@ fn attribute(history: &History, entries: &mut [LoggedTxn]) {
 
 /// Whether a reply is that to a transaction. An early refusal has the zxid of whatever transaction came last.
 fn names((zxid, err): (i64, i32), entry: &LoggedTxn) -> bool {
-    zxid == entry.zxid && !matches!(entry.change, Change::Error(code) if code != err)
+    let code = match entry.change {
+        Change::Error(code) => code,
+        _ => 0,
+    };
+    (zxid, err) == (entry.zxid, code)
 }
 
 /// Whether this run of a server has proposed a transaction, or forwarded such a request before in the same epoch.

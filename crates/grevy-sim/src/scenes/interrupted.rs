@@ -8,7 +8,7 @@ use crate::partition::{self, Block};
 use crate::run::{Outcome, play};
 use crate::server::{Server, Threads};
 use crate::world::World;
-use grevy_zab::{Part, Phase};
+use grevy_zab::{Part, Peer, Phase};
 use std::time::Duration;
 
 /// `initLimit`, in ticks of 200 ms.
@@ -16,7 +16,7 @@ const INIT_TICKS: u32 = 18_000;
 /// Longest time until the others serve: some waits for silent servers, of five seconds or more each.
 const BOUND: Duration = Duration::from_secs(40);
 /// Longest wait for the next steps of an election.
-const STEPS: Duration = Duration::from_millis(400);
+pub(super) const STEPS: Duration = Duration::from_millis(400);
 
 /// The way in which a server fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -128,18 +128,27 @@ fn strike(world: &mut World, spared: &[usize], outage: Outage, time: Duration) -
 
 /// Runs until the servers have made a few steps towards a leader.
 fn await_changes(world: &mut World) {
+    await_steps(world, |_| ());
+}
+
+/// Like [`await_changes`], and each change of `more` is a step, too. Returns the server that made the last step.
+pub(super) fn await_steps<T: PartialEq>(world: &mut World, more: fn(&Peer) -> T) -> Option<usize> {
     let progress = |server: &Server| {
         let peer = server.node()?.peer();
-        Some((peer.phase(), peer.epochs(), peer.link_count()))
+        Some((peer.phase(), peer.epochs(), peer.link_count(), more(peer)))
     };
     let end = world.ctx.schedule.now() + STEPS;
+    let mut last = None;
     for _ in 0..world.random.below(5 * world.servers.len() as u64) {
         let before: Vec<_> = world.servers.iter().map(progress).collect();
-        let is_same = |world: &World| world.servers.iter().map(progress).eq(before.clone());
-        while world.ctx.schedule.now() < end && is_same(world) {
+        last = None;
+        while world.ctx.schedule.now() < end && last.is_none() {
             world.step();
+            let mut servers = world.servers.iter();
+            last = servers.position(|it| progress(it) != before[it.index]);
         }
     }
+    last
 }
 
 /// Runs until a server sends or receives the history, and a few events further.

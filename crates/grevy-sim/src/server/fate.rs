@@ -108,7 +108,8 @@ impl Server {
         let at = ctx.schedule.now();
         trace!(ctx.trace, at, "s{} disk emptied", self.index);
         ctx.counts.fault("emptied disk");
-        for (path, _) in self.disk.files() {
+        // A deleted file comes back after a power cut, unless its deletion is durable.
+        for (path, _) in [self.disk.files(), self.disk.durable().files()].concat() {
             self.disk.lose(&path);
         }
         self.rot = None;
