@@ -437,10 +437,15 @@ fn an_observer_that_gets_a_vote_is_sent_proposals() {
         proposed.unwrap();
         let (asked, committed): (&[&str], &[&str]) = match acknowledges {
             true => (
-                &["4 PROPOSAL 2.1", "4 PROPOSAL 2.2", "log 2.2"],
+                &[
+                    "4 PROPOSAL 2.1",
+                    "save epochs 2 2",
+                    "4 PROPOSAL 2.2",
+                    "log 2.2",
+                ],
                 &["4 COMMIT 2.1"],
             ),
-            false => (&["log 2.2"], &["4 INFORM 2.1"]),
+            false => (&["save epochs 2 2", "log 2.2"], &["4 INFORM 2.1"]),
         };
         assert_eq!(server.outputs(), asked, "{kind}");
         server.check(&[("log durable 2.2", committed)]);

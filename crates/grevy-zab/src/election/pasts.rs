@@ -72,18 +72,12 @@ impl Election {
         voters.chain(own).any(|(other, past)| {
             let outdoes = || past.outdoes(server, blank) && !self.has_newer(blank, past);
             let outgrows = || past.outgrows(blank) && (past.is_written() || all_are_there());
-            // Within one history, a quorum has all that was acknowledged. A frozen server then counts like a dead one.
+            // Within one history, a quorum has all that was acknowledged. The other server may be frozen, so the votes decide in the end.
             let number = past.origin.number;
             let is_same = number > Origin::BEGUN_ALONE && number == blank.origin.number;
-            let is_gone = self.cannot_reach(*other) || is_same && self.stays_away(*other);
-            !is_gone && (outdoes() || outgrows())
+            let is_awaited = !is_same || self.patience.is_some();
+            is_awaited && !self.cannot_reach(*other) && (outdoes() || outgrows())
         })
-    }
-
-    /// Whether another voter has been waited for, and takes no part in this election.
-    fn stays_away(&self, server: ServerId) -> bool {
-        let looks = self.peers.get(&server).is_some_and(|peer| peer.looks);
-        self.patience.is_none() && server != self.candidate.id && !looks
     }
 
     /// Ends the wait for silent voters.

@@ -12,7 +12,7 @@ use super::{Leader, Phase};
 use crate::common::{Common, RoleEnded};
 use crate::output::Output;
 use crate::time::Time;
-use alloc::collections::BTreeSet;
+use alloc::collections::BTreeMap;
 use alloc::format;
 use grevy_proto::ServerId;
 use grevy_proto::election::{Notification, PeerState};
@@ -20,8 +20,8 @@ use grevy_proto::election::{Notification, PeerState};
 /// Signs that an elected server waits in vain for a quorum to take its history.
 #[derive(Debug, Default)]
 pub(super) struct Waits {
-    /// Voters that look for a leader.
-    looking: BTreeSet<ServerId>,
+    /// Voters that look for a leader, and whether they vote for one.
+    looking: BTreeMap<ServerId, bool>,
     /// The time since which the transfers under way are too few, or others would do instead.
     doubted_since: Option<Time>,
 }
@@ -63,13 +63,15 @@ impl Leader {
         Ok(())
     }
 
-    /// Notes whether a server still votes for a leader.
+    /// Notes whether a server still looks for a leader.
     pub fn note_vote(&mut self, common: &Common, from: ServerId, message: &Notification) {
-        match message.state == PeerState::Looking
-            && common.is_voter(from)
-            && common.is_voter(message.leader)
-        {
-            true => _ = self.waits.looking.insert(from),
+        match message.state == PeerState::Looking && common.is_voter(from) {
+            true => {
+                _ = self
+                    .waits
+                    .looking
+                    .insert(from, common.is_voter(message.leader))
+            }
             false => self.forget_vote(from),
         }
     }
@@ -107,7 +109,11 @@ impl Leader {
         if self.phase != Phase::Synchronisation || completes(&|_| false) {
             return None;
         }
-        let learner = |server| self.links.values().find(|it| it.server == Some(server));
+        // The connection of a lost machine may stay. Only Grevy's learners tell when they stop looking.
+        let learner = |server| {
+            let linked = self.links.values().find(|it| it.server == Some(server));
+            linked.filter(|it| !(it.acknowledges && self.waits.looking.contains_key(&server)))
+        };
         if !completes(&|server| learner(server).is_some_and(Progress::gets_transactions)) {
             return Some("it could be sent to too few servers");
         }
@@ -118,7 +124,7 @@ impl Leader {
         // A learner that is sent the history may be frozen. A late voter joins only a leader whose followers answer.
         let waits = |server| match learner(server) {
             Some(it) => it.stage > Stage::Informed && !it.gets_transactions(),
-            None => self.waits.looking.contains(&server),
+            None => self.waits.looking.get(&server) == Some(&true),
         };
         completes(&waits).then_some("enough other servers have waited")
     }
@@ -384,5 +390,24 @@ mod tests {
     fn a_leader_grants_no_more_time_for_a_few_transactions() {
         let mut peer = with_one_learner(at(1, 5));
         assert_eq!(gives_up(&mut peer, 1..=35), Some(10));
+    }
+
+    /// The learner's machine was replaced, so its old connection does not end.
+    #[test]
+    fn a_leader_gives_up_a_snapshot_whose_learner_is_back_and_abstains() {
+        for (state, expected) in [(PeerState::Looking, Some(9)), (PeerState::Following, None)] {
+            let mut peer = elected(at(1, 3), at(1, 7));
+            peer.common.timing.init = Duration::from_secs(3600);
+            introduce_grevy(&mut peer, Time(0), LINK, 1, 1);
+            let mut peer = with_promise(peer, Zxid::ZERO);
+            peer.snapshot_started(at(1, 7));
+            peer.snapshot_ready(Time(0), true);
+            let abstains = says(PeerState::Looking, i64::MIN, Zxid(-1));
+            peer.handle_notification(second(1), ServerId(1), &abstains);
+            if state != PeerState::Looking {
+                peer.handle_notification(second(1), ServerId(1), &says(state, 2, at(1, 7)));
+            }
+            assert_eq!(gives_up(&mut peer, 1..=35), expected);
+        }
     }
 }

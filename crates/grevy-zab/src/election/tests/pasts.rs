@@ -383,7 +383,7 @@ fn a_new_server_that_awaits_a_history_goes_back_to_an_earlier_round() {
     assert_eq!(told.last().map(String::as_str), Some("=1.7.2@0 by 1,2"));
 }
 
-/// Server 3 alone has logged the first write, and is frozen.
+/// Server 3 alone has logged the first write, and is frozen since an earlier round.
 #[test]
 fn blank_servers_stop_waiting_for_a_silent_one_only_if_that_has_their_history() {
     let numbered = |number, holds, end| {
@@ -394,8 +394,13 @@ fn blank_servers_stop_waiting_for_a_silent_one_only_if_that_has_their_history() 
     for (number, expected) in [(77, true), (78, false)] {
         let mut election = start(3, VoterStatus::Normal);
         let blank = numbered(77, Holds::Sessions, 5);
-        let frozen = (ServerId(3), numbered(number, Holds::Data, 6));
-        election.know(blank.clone(), [frozen]);
+        election.know(blank.clone(), []);
+        hear(
+            &mut election,
+            3,
+            "1.6.3@0",
+            &numbered(number, Holds::Data, 6),
+        );
         hear(&mut election, 2, "1.5.2@1", &blank);
         let end = at(0) + CONFIG.begin_wait + CONFIG.finalize_wait;
         while let Some(now) = election.next_timeout().filter(|it| *it <= end) {
