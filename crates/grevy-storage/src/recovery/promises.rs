@@ -29,7 +29,7 @@ impl Recovery<'_> {
             return Ok((promised.max().unwrap_or(Epoch(0)), Epoch(0)));
         }
         let reached = start.zxid().max(Zxid::ZERO).epoch();
-        if is_current_cut_short(survey, reached) {
+        if is_current_cut_short(survey) {
             let path = self.snapshots.join(EpochFile::Current.name());
             let why = format!(
                 "{} has no checksum, and its epoch is too low",
@@ -84,12 +84,10 @@ impl Recovery<'_> {
 }
 
 /// Whether `currentEpoch` has lost its end, with digits of its number. Such a file looks like a Java server's. That server would have
-/// written `acceptedEpoch`, too, or else entered an epoch that is not below the history's, `reached`.
-fn is_current_cut_short(survey: &Survey, reached: Epoch) -> bool {
+/// written `acceptedEpoch`, too, or else entered that very epoch.
+fn is_current_cut_short(survey: &Survey) -> bool {
     let both = survey.accepted.zip(survey.current);
     both.is_some_and(|(accepted, current)| {
-        accepted.marked == Some(true)
-            && current.marked.is_none()
-            && current.epoch < reached.min(accepted.epoch)
+        accepted.marked == Some(true) && current.marked.is_none() && current.epoch < accepted.epoch
     })
 }

@@ -15,7 +15,7 @@ pub enum Replaced {
     /// They are deleted like those in [`Replaced::Deleted`], and the leader's history includes theirs.
     Included,
     /// They are deleted, because there is a copy or nobody wants one. Files that this server did not
-    /// write are renamed all the same; see [`OpenOptions::keep_all`] and [`Store::set_apart`].
+    /// write are renamed all the same; see [`crate::OpenOptions::keep_all`] and [`Store::set_apart`].
     Deleted,
     /// They are renamed, because there is no copy.
     Renamed,
@@ -161,7 +161,7 @@ impl Store {
         Ok(false)
     }
 
-    /// Takes snapshots out of the history: those for which `goes` says so, by their name and the zxid
+    /// Takes snapshots out of the history. `goes` decides by their name and the zxid
     /// of their state, as far as that is known. `last` is this server's last transaction.
     fn retire_snapshots(
         &self,

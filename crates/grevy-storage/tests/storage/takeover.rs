@@ -549,12 +549,12 @@ fn an_epoch_file_that_ends_within_its_number_counts_as_damaged() {
     let (disk, mut opened) = begun();
     opened.epochs.set_accepted(Epoch(17)).unwrap();
     opened.epochs.set_current(Epoch(17)).unwrap();
-    append(&mut opened.log, [z(16, 1)]);
+    append(&mut opened.log, [z(1, 1)]);
     opened.log.commit().unwrap();
     drop(opened);
     for name in ["acceptedEpoch", "currentEpoch"] {
         let disk = disk.fork();
-        disk.rot(&path(name), |bytes| bytes.truncate(1));
+        disk.rot(path(name), |bytes| bytes.truncate(1));
         let (opened, _) = open_with(&disk, member()).unwrap();
         assert!(opened.recovered.is_incomplete, "{name}");
     }

@@ -334,7 +334,7 @@ fn a_damaged_snapshot_that_is_ahead_of_the_log_is_named_in_the_refusal() {
     drop(opened);
     // This start marks the snapshot's zxid as durable.
     open(&disk).unwrap();
-    disk.flip_bit(&path("snapshot.14"), 300 * 8);
+    disk.flip_bit(path("snapshot.14"), 300 * 8);
     let refusal = look(&disk).unwrap_err().to_string();
     assert!(refusal.contains("snapshot.14"), "{refusal}");
     assert!(!refusal.contains("grevy.durable"), "{refusal}");
