@@ -69,3 +69,25 @@ fn a_client_that_only_writes_is_no_longer_read() {
     let sets = Client::set_frame("/", &vec![7; LEN]).repeat(100);
     assert!(client.stream.write_all(&sets).is_err());
 }
+
+#[test]
+fn a_client_that_pauses_before_its_long_write_is_unblocked() {
+    let server = TestServer::new("pausing-writer", "");
+    let mut client = Client::connect(server.address);
+    let served = server.parts.serving.clients.all().remove(0);
+    narrow(&client.stream, PATIENCE);
+    ask_for_long_values(&mut client.stream, 30);
+    let pause = |seconds| {
+        let since = || served.wire().held.last_progress() + Duration::from_secs(seconds);
+        server.wait_until(
+            || server.parts.clock.time() > since(),
+            "the output stands still",
+        );
+    };
+    pause(1);
+    client.send_ping();
+    pause(2);
+    let sets = Client::set_frame("/", &vec![7; LEN]).repeat(8);
+    client.stream.write_all(&sets).expect("the server takes it");
+    assert_eq!(client.get("/"), grevy_proto::ErrorCode::Ok);
+}

@@ -1,10 +1,10 @@
 //! A connection's input: the bytes in its socket, and before these any that were [spilled](crate::clients::spill).
 
-use super::Client;
 use super::hearing::CLOGGED;
-use crate::clients::backlog::PATIENCE;
+use super::{Client, pings};
 use crate::clients::map::Alarm;
 use crate::clients::spill::{PORTION, Spill};
+use grevy_node::Time;
 use parking_lot::Mutex;
 use socket2::SockRef;
 use std::io::{self, Read as _};
@@ -106,17 +106,14 @@ impl Client {
         // Most slow readers send nothing, and need no alarm.
         ready!(self.socket.poll_read_ready(cx))?;
         let shared = &*self.shared;
-        let (progress, now) = (self.wire().held.last_progress(), shared.clock.time());
         let mut spill = self.spilled.spill.lock();
-        // Later, the bytes in a frozen client's system would arrive, and count as a sign of life.
-        if now - progress < PATIENCE && !shared.backlog.is_short() {
-            shared
-                .clients
-                .wake_at(self.id, Alarm::Standstill, now + STANDSTILL);
-            if now - progress >= STANDSTILL && self.in_socket() >= CLOGGED {
-                let portion = PORTION + shared.config.limits.max_buffer as usize;
-                spill.get_or_insert_default().allow(portion, progress);
-            }
+        if let Some(progress) = self.watch_for_standstill() {
+            // A portion is not put off: late bytes from a frozen client's system would count as a sign of life.
+            let portion = match shared.backlog.is_short() {
+                true => 0,
+                false => PORTION + shared.config.limits.max_buffer as usize,
+            };
+            spill.get_or_insert_default().allow(portion, progress);
         }
         let Some(spill) = &mut *spill else {
             return Poll::Pending;
@@ -133,6 +130,19 @@ impl Client {
         spill.push(&buffer[..len]);
         self.spilled.len.fetch_add(len, Ordering::Relaxed);
         Poll::Ready(Ok(len))
+    }
+
+    /// Returns the last progress of the output if both directions stand still. Plans the next look, because further bytes wake nobody.
+    fn watch_for_standstill(&self) -> Option<Time> {
+        let wire = self.wire();
+        let (progress, timeout) = (wire.held.last_progress(), wire.conn.timeout());
+        drop(wire);
+        let (clients, now) = (&self.shared.clients, self.shared.clock.time());
+        let pause = (now - progress)
+            .min(pings::interval(timeout))
+            .max(STANDSTILL);
+        clients.wake_at(self.id, Alarm::Standstill, now + pause);
+        (now - progress >= STANDSTILL && self.in_socket() >= CLOGGED).then_some(progress)
     }
 
     /// Gives back the room of the spill.
