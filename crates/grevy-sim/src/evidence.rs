@@ -185,7 +185,7 @@ impl Ledger {
             evidence.known.extend(behind);
         }
         evidence.known.split_off(&(last + 1));
-        // No leader can know that a disk was lost after its acknowledgement. That counts until the server takes a snapshot.
+        // No leader can know that a disk was lost after its acknowledgement. That counts until the server takes a snapshot, or serves.
         for holders in self.holders.values_mut().filter(|_| !evidence.is_damaged) {
             holders.remove(&server);
         }
@@ -208,6 +208,19 @@ impl Ledger {
         let evidence = &mut self.servers[server];
         evidence.is_damaged = true;
         (evidence.accepted, evidence.current) = (0, 0);
+    }
+
+    /// Records that a server serves, and so has got over any damage.
+    pub(crate) fn serves(&mut self, server: usize) {
+        let evidence = &mut self.servers[server];
+        if !std::mem::take(&mut evidence.is_damaged) {
+            return;
+        }
+        for (zxid, holders) in &mut self.holders {
+            if *zxid > evidence.durable || !evidence.known.contains_key(zxid) {
+                holders.remove(&server);
+            }
+        }
     }
 
     /// Returns the servers that have reported `zxid` as durable.

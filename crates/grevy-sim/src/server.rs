@@ -498,7 +498,7 @@ impl Server {
             return state.map_or((), |state| read_only::begins(ctx, state));
         }
         if service == Service::Open {
-            ctx.history.ledger.servers[server].is_damaged = false;
+            ctx.history.ledger.serves(server);
             run.started = now;
             let links: Vec<LinkId> = run.by_link.keys().copied().collect();
             for link in links {
