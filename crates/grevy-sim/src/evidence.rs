@@ -25,6 +25,8 @@ pub struct Evidence {
     pub current: u32,
     /// Whether the disk was damaged or emptied, and the server has not served since.
     pub is_damaged: bool,
+    /// The history on the last disk that was lost. A snapshot of that history may still be on its way.
+    lost: Option<Box<Self>>,
 }
 
 /// A history that may still be on the disk, although the server is truncating or replacing it.
@@ -109,7 +111,14 @@ impl Ledger {
     /// Records that a snapshot of the server `from` is about to replace a server's history.
     pub fn installing(&mut self, server: usize, zxid: i64, from: usize) {
         self.rewriting(server, zxid);
-        let source = &self.servers[from];
+        let mut source = &self.servers[from];
+        while let Some(lost) = source
+            .lost
+            .as_ref()
+            .filter(|_| source.is_damaged && source.durable < zxid)
+        {
+            source = lost;
+        }
         let known = source.known.range(..=zxid);
         let known = known.map(|(zxid, entry)| (*zxid, entry.clone())).collect();
         let base = source.base.min(zxid);
@@ -197,10 +206,14 @@ impl Ledger {
 
     /// Records that a server has lost all its data.
     pub fn emptied(&mut self, server: usize) {
-        self.servers[server] = Evidence {
-            is_damaged: true,
-            ..Evidence::default()
-        };
+        self.disk_replaced(server, Evidence::default());
+    }
+
+    /// Records that a server's disk is lost, and that the new one has this `history`.
+    pub(crate) fn disk_replaced(&mut self, server: usize, history: Evidence) {
+        let evidence = &mut self.servers[server];
+        evidence.lost = Some(Box::new(std::mem::replace(evidence, history)));
+        evidence.is_damaged = true;
     }
 
     /// Records that a server starts and reports that it may have lost data or a promised epoch.

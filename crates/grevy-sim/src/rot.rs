@@ -200,7 +200,7 @@ impl DiskCopy {
     }
 
     /// Kills the server, and replaces its files by this copy.
-    pub fn put_back(mut self, server: &mut Server, ctx: &mut Context) {
+    pub fn put_back(self, server: &mut Server, ctx: &mut Context) {
         trace!(
             ctx.trace,
             ctx.schedule.now(),
@@ -210,8 +210,9 @@ impl DiskCopy {
         ctx.counts.fault("copy put back");
         server.kill(ctx);
         (server.disk, server.rot) = (self.disk, None);
-        self.evidence.is_damaged = true;
-        ctx.history.ledger.servers[server.index] = self.evidence;
+        ctx.history
+            .ledger
+            .disk_replaced(server.index, self.evidence);
     }
 }
 
