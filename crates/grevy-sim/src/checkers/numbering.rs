@@ -133,11 +133,13 @@ fn attribute(history: &History, entries: &mut [LoggedTxn]) {
 
 /// Whether a reply is that to a transaction. An early refusal has the zxid of whatever transaction came last.
 fn names((zxid, err): (i64, i32), entry: &LoggedTxn) -> bool {
-    let code = match entry.change {
-        Change::Error(code) => code,
-        _ => 0,
-    };
-    (zxid, err) == (entry.zxid, code)
+    zxid == entry.zxid
+        && match entry.change {
+            Change::Error(code) => code == err,
+            // A write in ClickHouse's dialect fails as a multi, and may have the error in its reply's header.
+            Change::Multi(..) => true,
+            _ => err == 0,
+        }
 }
 
 /// Whether this run of a server has proposed a transaction, or forwarded such a request before in the same epoch.
