@@ -166,7 +166,7 @@ fn parse(args: &[String]) -> Result<Args, String> {
         }
     }
     parsed.kind = match (turmoil, recipes || recipe.is_some()) {
-        (true, true) => return Err("--turmoil runs no recipes; choose one of both".to_owned()),
+        (true, true) => return Err("--turmoil runs no recipes; leave one option out".to_owned()),
         (true, false) => Kind::Turmoil(bug_of(bug)?),
         (false, true) => recipes_of(recipe, bug)?,
         (false, false) => Kind::Servers(bug_of(bug)?),
