@@ -31,6 +31,7 @@ mod stats;
 mod unanswered;
 mod unsent;
 mod watching;
+mod window;
 mod writing;
 
 pub use buffer::{Chunk, OutputBuffer};
@@ -147,6 +148,8 @@ pub struct Connection {
     is_patient: bool,
     /// See [`Connection::defer_long_answers`].
     defers: bool,
+    /// See [`Connection::widen_window`].
+    extra_window: u32,
     output: OutputBuffer,
     /// Bytes of events in the output, or more: sent events are not subtracted at once.
     events: usize,
@@ -186,6 +189,7 @@ impl Connection {
             looking_back: None,
             is_patient: false,
             defers: false,
+            extra_window: 0,
             output: OutputBuffer::default(),
             events: 0,
             answers: UnsentAnswers::default(),
@@ -326,26 +330,6 @@ impl Connection {
     pub fn bytes_expected(&self) -> usize {
         let held = self.looking_back.as_ref().map_or(0, |back| back.memory());
         self.unanswered.expected() + held
-    }
-
-    /// Whether the next frame may be handed in: not while the session is being opened, nor while
-    /// too many requests wait, nor while too many answers are waiting or expected. A writer may also
-    /// have to wait for watchers that read its events too slowly.
-    #[inline]
-    pub fn is_receptive(&self, config: &NodeConfig) -> bool {
-        match self.state {
-            State::New => true,
-            State::Opening { .. } | State::Closing(_) => false,
-            State::Open(_) => {
-                self.looking_back.is_none()
-                    && !self.writing.is_held()
-                    && (!self.is_patient || self.unanswered.is_empty())
-                    && self.unanswered.len() < config.max_pending_requests
-                    && self.unanswered.bytes() < config.max_pending_bytes
-                    && self.unsent_answers() + self.unanswered.expected() < config.output_high_water
-                    && !self.unanswered.begins_with_read()
-            }
-        }
     }
 
     /// Bytes of answers in the output, or more. All other output is events.

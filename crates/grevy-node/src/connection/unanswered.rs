@@ -73,6 +73,8 @@ pub(super) struct Unanswered {
     weight: usize,
     /// Bytes of the reads among them, and expected bytes of their answers.
     expected: usize,
+    /// The part of these bytes that came behind the last submitted request.
+    expected_behind_last: usize,
     /// The writes since the queue was last empty.
     pub(super) writes: OwnWrites,
     /// Paths of the requests that the node has, one after the other: its answers do not name them.
@@ -111,6 +113,10 @@ impl Unanswered {
         self.expected
     }
 
+    pub(super) fn expected_behind_last(&self) -> usize {
+        self.expected_behind_last
+    }
+
     /// Number of those that the node has and that get a reply.
     pub(super) fn submitted(&self) -> usize {
         self.submitted - self.confirmations
@@ -143,6 +149,7 @@ impl Unanswered {
     #[inline]
     pub(super) fn submit(&mut self, request: Submitted) {
         self.submitted += 1;
+        self.expected_behind_last = 0;
         self.confirmations += usize::from(request.confirms);
         self.confirms_from = request.confirms.then_some(request.received);
         self.bytes += request.bytes;
@@ -183,6 +190,7 @@ impl Unanswered {
     pub(super) fn wait(&mut self, frame: &[u8], received: Time, expected: usize) {
         self.bytes += frame.len();
         self.expected += frame.len() + expected;
+        self.expected_behind_last += frame.len() + expected;
         self.frames.extend_from_slice(frame);
         self.requests.push_back(Request::Read {
             len: frame.len(),

@@ -155,6 +155,29 @@ fn no_more_reads_are_taken_behind_a_write_than_there_is_room_for() {
 }
 
 #[test]
+fn a_wide_window_takes_more_reads_only_between_writes() {
+    for (reads_per_write, expected) in [(1, 8), (100, 2)] {
+        let (mut world, client) = reader();
+        world.set(client, "/a", &[0; SIZE / 2]);
+        world.sync();
+        world.take_output(client);
+        world.widen_window(client, 3 * SIZE);
+        let mut reads = 0;
+        while world.is_receptive(client) {
+            if reads % reads_per_write == 0 {
+                world.set(client, "/small", b"");
+            }
+            world.read(client, OpCode::GetData, "/a", false);
+            reads += 1;
+        }
+        assert_eq!(reads, expected);
+        world.sync();
+        assert_eq!(world.closing(client), None);
+        assert!(!world.is_receptive(client), "the answers are unsent");
+    }
+}
+
+#[test]
 fn a_long_value_under_way_is_expected_only_in_answers_that_may_show_it() {
     for (op, path, expected) in [
         (OpCode::GetData, "/small", true),

@@ -390,6 +390,10 @@ impl World {
         self.clients.with(client, Connection::defer_long_answers);
     }
 
+    pub fn widen_window(&self, client: ClientId, bytes: usize) {
+        self.clients.with(client, |it| it.widen_window(bytes));
+    }
+
     /// Whether the connection would be read from.
     pub fn is_receptive(&self, client: ClientId) -> bool {
         let receptive = self.clients.with(client, |c| c.is_receptive(&self.config));

@@ -38,6 +38,8 @@ pub const LARGE_OUTPUT: usize = 64 << 10;
 const MUCH: usize = 4 << 20;
 /// Bytes of output that are much for all clients together, whatever the limit.
 const MUCH_FOR_ALL: usize = 32 << 20;
+/// Most bytes by which windows grow. Buffers of twice the size stay below [`MUCH_FOR_ALL`].
+const WIDEST: usize = 12 << 20;
 /// Answers with this many bytes or more have the same place in line, so that none waits for many rounds of others.
 const LAST: usize = 1 << 20;
 /// Fewer bytes than this are not counted: most connections hold them only for a moment.
@@ -216,6 +218,19 @@ impl Backlog {
     /// Whether an answer of so many bytes fits into the room beyond the line's, which is kept for quick clients.
     pub(super) fn has_reserve_for(&self, bytes: usize) -> bool {
         self.output.load(Ordering::Relaxed).saturating_add(bytes) <= self.room() / 8 * 7
+    }
+
+    /// Returns the part of the `wanted` bytes by which a connection's window may grow. All connections share the same amount.
+    #[inline]
+    pub(super) fn extra_window(&self, wanted: usize) -> usize {
+        if wanted == 0 {
+            return 0;
+        }
+        let granted = wanted.min(WIDEST).min(self.room() / 8);
+        match self.output.load(Ordering::Relaxed) < granted {
+            true => granted,
+            false => 0,
+        }
     }
 
     /// Puts a connection in line whose answer takes so many bytes.
@@ -680,5 +695,16 @@ mod tests {
         let limit = |(gib, mib): (u64, usize)| Backlog::with_max_buffer(gib << 30, mib << 20).limit;
         let limits = [(16, 1), (16, 10), (16, 100), (2, 100), (1, 100), (0, 100)].map(limit);
         assert_eq!(limits.map(|it| it >> 20), [128, 320, 384, 192, 128, 128]);
+    }
+
+    #[test]
+    fn windows_grow_only_until_all_connections_together_have_used_the_amount() {
+        let backlog = Backlog::default();
+        let granted = |backlog: &Backlog| [4, 32].map(|mib| backlog.extra_window(mib << 20) >> 20);
+        assert_eq!(granted(&backlog), [4, 12]);
+        Held::default().output(&backlog, 2 << 20, 0);
+        Held::default().output(&backlog, 0, 2 << 20);
+        assert_eq!(granted(&backlog), [0, 12]);
+        assert_eq!(granted(&Backlog::new(64 << 20)), [2, 2]);
     }
 }

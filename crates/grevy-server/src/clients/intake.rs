@@ -83,6 +83,12 @@ impl Intake {
         VERY_LONG * (self.slowness.load(Ordering::Relaxed) / 2).max(1)
     }
 
+    /// Further bytes that connections need under way to make use of a slow disk's syncs.
+    #[inline]
+    pub(super) fn extra_window(&self) -> usize {
+        DATA * self.slowness.load(Ordering::Relaxed)
+    }
+
     /// Adapts the limit to the time that a write has taken. `used` returns the server's processor time so far.
     pub(crate) fn answered(&self, trip: Trip, used: impl FnOnce() -> Duration) {
         self.last_answer.store(trip.answered.0, Ordering::Relaxed);

@@ -73,6 +73,9 @@ impl Server {
         let address = IpAddr::V4(Ipv4Addr::new(10, 0, 0, address));
         let mut connection = Connection::new(id, address, now.time);
         connection.defer_long_answers();
+        if id.0 % 2 == 1 {
+            connection.widen_window(ctx.options.output_limit / 4);
+        }
         if ctx.history.is_linearizable(link) && ctx.options.bug != Some(Bug::ForgetsToConfirm) {
             ctx.counts.did("connections with linearizable reads");
             connection.confirm_reads();

@@ -69,6 +69,7 @@ pub(super) fn would_delay_writes<W>(
     frame: &[u8],
     conn: &Connection,
     view: View<'_, W>,
+    client: &Client,
 ) -> bool {
     match op {
         // The writes may add znodes to search. A create is about as long as an entry of the answer.
@@ -76,7 +77,9 @@ pub(super) fn would_delay_writes<W>(
             answer_len(op, frame, conn, view) + conn.bytes_under_way() >= LONG_SEARCH
         }
         OpCode::GetChildren | OpCode::GetChildren2 | OpCode::GetAcl | OpCode::FilteredList => {
-            answer_len(op, frame, conn, view) >= LONG_BEHIND_WRITES
+            let len = answer_len(op, frame, conn, view);
+            // A few lists add little to the time of a slow sync.
+            len >= LONG_BEHIND_WRITES && (len >= LONG_LIST || client.extra_window() == 0)
         }
         _ => false,
     }

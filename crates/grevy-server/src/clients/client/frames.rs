@@ -287,7 +287,7 @@ impl<'b> Frames<'_, 'b> {
             return Some(Next::Ready);
         }
         if self.wire.conn.outstanding() > 0
-            && apart::would_delay_writes(op, frame, &self.wire.conn, self.view)
+            && apart::would_delay_writes(op, frame, &self.wire.conn, self.view, client)
             && self.wire.conn.wait_for_answers()
         {
             return Some(Next::Later);
@@ -323,6 +323,7 @@ impl<'b> Frames<'_, 'b> {
             Action::None => {}
             Action::Submit(request) => {
                 asked.requests.push(request);
+                self.wire.conn.widen_window(client.extra_window());
                 self.wire.count_under_way(&client.shared.clients.intake);
             }
             Action::Connect(ask) => asked.connect = Some(ask),

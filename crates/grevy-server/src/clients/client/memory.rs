@@ -64,6 +64,13 @@ impl Client {
         true
     }
 
+    /// Bytes by which a slow disk [widens](grevy_node::Connection::widen_window) the connection's window at present.
+    #[inline]
+    pub(super) fn extra_window(&self) -> usize {
+        let wanted = self.shared.clients.intake.extra_window();
+        self.shared.backlog.extra_window(wanted)
+    }
+
     /// Reserves so many bytes for the answer that has waited for room, and lets its request go on.
     pub fn give_room(&self, bytes: usize) {
         let mut wire = self.wire();
