@@ -9,11 +9,11 @@
 //!
 //! A process that has served in the epoch needs no evidence: it was there when a quorum agreed.
 //!
-//! Voters without data of their own are no evidence either, because they make way for any data. A voter
-//! may tell of its history only after it has introduced itself. So nothing is refuted before that.
+//! Voters without data of their own are no evidence either, because they make way for any data. Neither are restored copies,
+//! which may be older than the epoch. A voter may tell of its history only after it has introduced itself. Nothing is refuted before that.
 
 use crate::common::{Common, Timing};
-use crate::past::Past;
+use crate::past::{Holds, Past};
 use crate::time::Time;
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
@@ -132,11 +132,23 @@ impl Claim {
         !self.heard.contains_key(&server) && self.waits_for(common, now, server)
     }
 
-    /// Whether a voter that is there may still tell of its history.
+    /// Whether a voter that is there may still tell of its history. A restored copy doubts its files only after hearing others.
     fn may_tell(&self, common: &Common, now: Time, server: ServerId) -> bool {
         let is_connected = common.connected.get(&server) == Some(&true);
         let tells = self.heard.get(&server).copied().unwrap_or(is_connected);
-        tells && !common.pasts.contains_key(&server) && self.waits_for(common, now, server)
+        let is_final = |past: &Past| past.run == 0 || past.to == common.run;
+        let has_told = common.pasts.get(&server).is_some_and(is_final);
+        tells && !has_told && self.waits_for(common, now, server)
+    }
+
+    /// Drops the objections of voters that have introduced themselves first, and then told that they may lack something.
+    fn excuse_copies(&self, common: &mut Common) {
+        let may_lack = |past: &Past| past.holds == Holds::Remains && past.end.is_some();
+        for server in self.objectors(common) {
+            if self.heard.contains_key(&server) && common.pasts.get(&server).is_some_and(may_lack) {
+                common.evidence.accepted.insert(server, Epoch(0));
+            }
+        }
     }
 
     /// Returns the voters that had accepted an epoch, but not that of the leader's history.
@@ -150,6 +162,7 @@ impl Claim {
 
     /// Judges the claim by what was heard.
     pub fn judge(&self, common: &mut Common, now: Time) -> Verdict {
+        self.excuse_copies(common);
         let objectors = self.objectors(common);
         if self.was_lived_in(common) || objectors.is_empty() {
             return Verdict::Stands;

@@ -209,7 +209,8 @@ fn voters_that_were_blank_object_once_they_have_data() {
                 elect_again(&mut peer, &mut now);
             }
             for server in [1, 3] {
-                let history = alloc::format!("{holds} 1 {server} 0 4294967297 77 1:2:3/2");
+                let run = peer.common.run;
+                let history = alloc::format!("{holds} 1 {server} {run} 4294967297 77 1:2:3/2");
                 peer.handle_peer(now, ServerId(server), true);
                 tell(&mut peer, now, server, &history);
             }
@@ -262,5 +263,26 @@ fn the_last_copy_leads_though_a_history_is_told_late() {
         }
         assert_eq!(promises(&later), expected, "{third:?}");
         assert_eq!(peer.is_refuted(), !expected, "{third:?}");
+    }
+}
+
+/// Server 1 has missed the epoch. Server 3 was restored from an old copy, and doubts its files only after hearing this server.
+#[test]
+fn a_restored_copy_does_not_object_though_its_summary_comes_late() {
+    for earlier in [None, Some("data 2 8 0 8589934593 77 1:2:3/2")] {
+        let mut peer = of_epoch_9();
+        let run = peer.common.run;
+        let lagging = alloc::format!("data 3 7 {run} 12884901889 77 1:2:3/2");
+        tell(&mut peer, Time(0), 1, &lagging);
+        if let Some(history) = earlier {
+            tell(&mut peer, Time(0), 3, history);
+        }
+        introduce_grevy(&mut peer, Time(0), LinkId(1), 1, 3);
+        introduce_grevy(&mut peer, Time(0), LinkId(3), 3, 2);
+        let restored = alloc::format!("remains 2 8 {run} 8589934593 77 1:2:3/2");
+        tell(&mut peer, Time(0), 3, &restored);
+        assert!(!peer.is_refuted(), "{earlier:?}");
+        peer.handle_timeout(peer.next_timeout().unwrap());
+        assert!(promises(&outputs(&mut peer)), "{earlier:?}");
     }
 }
