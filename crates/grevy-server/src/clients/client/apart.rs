@@ -69,7 +69,6 @@ pub(super) fn would_delay_writes<W>(
     frame: &[u8],
     conn: &Connection,
     view: View<'_, W>,
-    client: &Client,
 ) -> bool {
     match op {
         // The writes may add znodes to search. A create is about as long as an entry of the answer.
@@ -77,12 +76,20 @@ pub(super) fn would_delay_writes<W>(
             answer_len(op, frame, conn, view) + conn.bytes_under_way() >= LONG_SEARCH
         }
         OpCode::GetChildren | OpCode::GetChildren2 | OpCode::GetAcl | OpCode::FilteredList => {
-            let len = answer_len(op, frame, conn, view);
-            // A few lists add little to the time of a slow sync.
-            len >= LONG_BEHIND_WRITES && (len >= LONG_LIST || client.extra_window() == 0)
+            answer_len(op, frame, conn, view) >= LONG_BEHIND_WRITES
         }
         _ => false,
     }
+}
+
+/// Whether a read that [would delay writes](would_delay_writes) adds little to the time of a slow sync.
+pub(super) fn fits_slow_sync<W>(
+    op: OpCode,
+    frame: &[u8],
+    conn: &Connection,
+    view: View<'_, W>,
+) -> bool {
+    op != OpCode::GetEphemerals && answer_len(op, frame, conn, view) < LONG_LIST
 }
 
 /// Estimates the work for a long request, in bytes of an answer. This decides its place in line.

@@ -287,7 +287,9 @@ impl<'b> Frames<'_, 'b> {
             return Some(Next::Ready);
         }
         if self.wire.conn.outstanding() > 0
-            && apart::would_delay_writes(op, frame, &self.wire.conn, self.view, client)
+            && apart::would_delay_writes(op, frame, &self.wire.conn, self.view)
+            && (client.extra_window() == 0
+                || !apart::fits_slow_sync(op, frame, &self.wire.conn, self.view))
             && self.wire.conn.wait_for_answers()
         {
             return Some(Next::Later);
