@@ -186,13 +186,6 @@ impl Peer {
         let mut pause = Duration::ZERO;
         let mut unanswered = 0;
         loop {
-            let call = async {
-                if !self.is_wanted() {
-                    return std::future::pending().await;
-                }
-                self.pause(pause).await;
-                self.dial(context).await
-            };
             tokio::select! {
                 biased;
                 connection = self.arrival() => {
@@ -204,10 +197,11 @@ impl Peer {
                         return;
                     }
                 }
-                called = call => match called {
+                called = self.ask_for_call(context, pause) => match called {
                     // The other server knows now that it should call. This connection is not used.
-                    Ok(_) => unanswered += 1,
-                    Err(error) => self.unreachable(context, &pauses, &error),
+                    Some(Ok(_)) => unanswered += 1,
+                    Some(Err(error)) => self.unreachable(context, &pauses, &error),
+                    None => return,
                 }
             }
             if unanswered == UNANSWERED {
@@ -227,6 +221,22 @@ impl Peer {
             }
             pause = pauses.next();
         }
+    }
+
+    /// Dials after a pause, as soon as a connection is wanted. Returns `None` if the server is no member.
+    async fn ask_for_call(
+        &self,
+        context: &Context,
+        pause: Duration,
+    ) -> Option<io::Result<Connection>> {
+        self.pause(pause).await;
+        while !self.is_wanted() {
+            if !self.is_member() {
+                return None;
+            }
+            self.hurried.taken().await;
+        }
+        Some(self.dial(context).await)
     }
 
     async fn pause(&self, pause: Duration) {

@@ -325,6 +325,31 @@ async fn larger_members_are_asked_to_call() {
 }
 
 #[tokio::test]
+async fn a_larger_server_that_becomes_a_voter_again_is_asked_to_call() {
+    for meanwhile in ["", "server.3=127.0.0.1:1:2:observer\n"] {
+        let (listener, address) = bind().await;
+        let subject = Subject::new(2, &[(3, address)]);
+        let text = format!("server.2=127.0.0.1:3:4\n{meanwhile}");
+        let members = EnsembleMembers::parse(&text).unwrap();
+        subject.election.configure(&Roster::of(&members, None));
+        tokio::task::yield_now().await;
+        let voters = [(2, subject.address), (3, address)];
+        subject.election.configure(&roster(&voters));
+        assert_eq!(accept(&listener).await.0.server, ServerId(2));
+    }
+}
+
+#[tokio::test]
+async fn removed_servers_leave_room_for_unknown_ones() {
+    let (_listener, address) = bind().await;
+    let removed = (100..).map(|id| (id, address)).take(MAX_STRANGERS);
+    let mut subject = Subject::new(2, &removed.collect::<Vec<_>>());
+    subject.election.configure(&roster(&[(2, subject.address)]));
+    let _stream = subject.call(200, "a:1").await;
+    subject.hears(Event::Peer(200, true)).await;
+}
+
+#[tokio::test]
 async fn two_servers_find_each_other_again() {
     let (listener, address) = bind().await;
     let listener = listener.into_std().unwrap();
