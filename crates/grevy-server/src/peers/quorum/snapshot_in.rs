@@ -75,7 +75,24 @@ impl From<DiskError> for ReceiveError {
 /// A snapshot that is being received.
 pub(super) struct Incoming {
     chunks: mpsc::Sender<Vec<u8>>,
-    done: oneshot::Receiver<Result<(Arrived, Vec<u8>), ReceiveError>>,
+    done: oneshot::Receiver<Outcome>,
+}
+
+/// The result of the receiving thread. Removes a snapshot that nobody takes because its link has ended.
+struct Outcome(Result<(Arrived, Vec<u8>), ReceiveError>);
+
+impl Outcome {
+    fn take(&mut self) -> Result<(Arrived, Vec<u8>), ReceiveError> {
+        std::mem::replace(&mut self.0, Err(ReceiveError::CutShort))
+    }
+}
+
+impl Drop for Outcome {
+    fn drop(&mut self) {
+        if let Ok((arrived, _)) = self.take() {
+            arrived.discard();
+        }
+    }
 }
 
 impl Incoming {
@@ -95,9 +112,9 @@ impl Incoming {
         std::thread::Builder::new()
             .name("take-snapshot".to_owned())
             .spawn(move || {
-                // An error means that the link has ended.
                 let taken = snapshots.take_up(large.as_deref(), zxid, number, received);
-                let _ = report.send(taken.map_err(|error| snapshots.make_room(error)));
+                // An error means that the link has ended.
+                let _ = report.send(Outcome(taken.map_err(|error| snapshots.make_room(error))));
             })?;
         Ok(Self { chunks, done })
     }
@@ -116,7 +133,7 @@ impl Incoming {
     /// Waits until the snapshot is durable. Also returns the bytes that came after it.
     pub(super) async fn finish(self) -> Result<(Arrived, Vec<u8>), ReceiveError> {
         drop(self.chunks);
-        self.done.await.unwrap_or(Err(ReceiveError::CutShort))
+        self.done.await.map_err(|_| ReceiveError::CutShort)?.take()
     }
 }
 

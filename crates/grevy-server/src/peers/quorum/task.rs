@@ -131,7 +131,8 @@ impl Task {
 
     /// Hands complete packets to the node, and receives the snapshots between them.
     async fn handle(&mut self, reader: &mut Reader) -> io::Result<()> {
-        loop {
+        // After a hang-up, the received bytes may begin in the middle of a packet.
+        while !self.link.is_hung_up() {
             let batch = self.batch();
             self.received.drain(..batch.used);
             if batch.used > KEPT {

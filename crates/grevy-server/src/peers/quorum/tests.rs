@@ -288,6 +288,8 @@ async fn a_link_that_is_hung_up_sends_what_is_queued() {
     link.push(&Packet::Sync);
     // Packets that still come in do not reach the node any more.
     stream.send(&[Packet::Ack(Zxid(1))]).await;
+    // A packet that takes several reads is no reason to end the link early.
+    stream.send(&vec![proposal(99, 900_000); 20]).await;
     let large = stream.receive_large().await;
     assert_eq!(large, proposal(1, 3_000_000));
     assert_eq!(stream.receive().await, Packet::UpToDate);
@@ -520,6 +522,28 @@ async fn incomplete_or_damaged_snapshots_are_refused() {
             tokio::task::yield_now().await;
         }
     }
+}
+
+#[tokio::test]
+async fn a_whole_snapshot_is_removed_if_its_link_ends_before_the_node_has_it() {
+    let subject = Subject::new();
+    let mut tree = tree(&subject.config);
+    let zxid = tree.start_snapshot().zxid;
+    let mut body = Vec::new();
+    while tree.snapshot_slice(usize::MAX, &mut body) {}
+    SNAPSHOT_SIGNATURE.encode(&mut body);
+    let settings = subject.quorum.snapshots.clone();
+    let incoming = snapshot_in::Incoming::begin(settings, None, zxid, 1).unwrap();
+    incoming.feed(body).await.unwrap();
+    incoming.is_full().await;
+    assert_eq!(leftovers(&subject).len(), 1);
+    drop(incoming);
+    let removed = async {
+        while !leftovers(&subject).is_empty() {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(LONG, removed).await.unwrap();
 }
 
 #[tokio::test]
