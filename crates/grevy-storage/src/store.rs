@@ -307,6 +307,16 @@ impl Store {
         sink: &mut dyn FnMut(&[u8]) -> Result<(), Rejected>,
     ) -> Result<(), SnapshotError> {
         let _reading = self.readers.begin(zxid);
+        self.read_finished(zxid, max_item, sink)
+    }
+
+    /// Reads a snapshot that has its final name.
+    fn read_finished(
+        &self,
+        zxid: Zxid,
+        max_item: usize,
+        sink: &mut dyn FnMut(&[u8]) -> Result<(), Rejected>,
+    ) -> Result<(), SnapshotError> {
         let dir = self.dirs.snapshots();
         let names = self.disk.list(&dir).map_err(SnapshotError::Disk)?;
         let found = snapshot::candidates(&names)
@@ -325,13 +335,19 @@ impl Store {
 
     /// Like [`read_snapshot`](Self::read_snapshot), but another thread may still be writing the
     /// snapshot. Waits for that thread whenever it is behind, and fails if it gives up.
+    ///
+    /// Purges go on once the file is open, because a frozen learner may block `sink` for hours. An open file keeps its content.
     pub fn follow_snapshot(
         &self,
         zxid: Zxid,
         max_item: usize,
         sink: &mut dyn FnMut(&[u8]) -> Result<(), Rejected>,
     ) -> Result<(), SnapshotError> {
-        let _reading = self.readers.begin(zxid);
+        let mut opening = Some(self.readers.begin(zxid));
+        let sink = &mut |chunk: &[u8]| {
+            drop(opening.take());
+            sink(chunk)
+        };
         let begun = self.begun();
         let growing = begun.as_ref().filter(|begun| begun.zxid == zxid);
         let growing = growing.filter(|begun| !begun.growth.is_given_up());
@@ -346,7 +362,7 @@ impl Store {
             }
             Some(Err(error)) if !error.is_not_found() => Err(SnapshotError::Disk(error)),
             // The snapshot has its final name by now, or is gone.
-            _ => self.read_snapshot(zxid, max_item, sink),
+            _ => self.read_finished(zxid, max_item, sink),
         }
     }
 

@@ -767,6 +767,20 @@ fn files_are_not_purged_while_they_are_read() {
 }
 
 #[test]
+fn a_learner_that_stands_still_in_its_snapshot_holds_up_no_purge() {
+    let mut busy = Busy::new();
+    let store = busy.opened.store.clone();
+    let mut removed = Vec::new();
+    // The body is none that a server wrote, so reading it ends with an error, at the first chunk.
+    let _ = store.follow_snapshot(z(0, 14), 1 << 20, &mut |_| {
+        busy.write(70);
+        removed = store.purge(3).unwrap().removed;
+        Ok(())
+    });
+    assert!(removed.contains(&path("snapshot.e")), "{removed:?}");
+}
+
+#[test]
 fn only_the_newest_superseded_snapshots_are_spared_with_all_logs() {
     let (disk, mut opened) = begun();
     let store = opened.store.clone();
