@@ -1,5 +1,7 @@
 """All servers of an ensemble must compute the same digests of their trees."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 from harness import records
@@ -50,6 +52,24 @@ def test_digests_are_the_same(new_ensemble, mix):
         return
     told = {sid: command_of(port, "hash")["digests"] for sid, port in admin_ports.items()}
     same({sid: {digest["zxid"]: digest["digest"] for digest in digests} for sid, digests in told.items()})
+
+
+def test_a_java_snapshot_that_is_taken_during_writes_causes_no_mismatch(new_ensemble):
+    ensemble = new_ensemble("grevy", "grevy", "java", properties={"zookeeper.digest.enabled": "true"})
+    ensemble.start(2, 3)
+    assert ensemble.await_leader() == 3
+    paths = [f"/large-{number}" for number in range(40)]
+    with open_session(ensemble.port(2)) as client, ThreadPoolExecutor() as pool:
+        for path in paths:
+            client.ok(Op.CREATE, records.create(path, bytes(900_000)))
+        joined = pool.submit(lambda: (ensemble.start(1), wait_until(lambda: ensemble.mode(1), "server 1 serves")))
+        while not joined.done():
+            for path in paths:
+                client.ok(Op.SET_ACL, records.set_acl(path))
+        joined.result()
+    ensemble.await_same()
+    assert ensemble.log_says(1, "receiving the leader's snapshot")
+    assert int(fields(ask(ensemble[1].port, "mntr"), "\t")["zk_digest_mismatches_count"]) == 0
 
 
 def test_leader_with_ascii_locale_keeps_its_followers(new_ensemble):

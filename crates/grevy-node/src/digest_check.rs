@@ -28,6 +28,9 @@ impl Node {
         let Some(digest) = digest.filter(|digest| is_known(digest) && tree.config().digest) else {
             return true;
         };
+        if self.peer.is_fuzzy_at(zxid) {
+            return true;
+        }
         if core::mem::replace(&mut self.compared, zxid.epoch()) != zxid.epoch() {
             tree.expect_other_digests();
         }

@@ -262,6 +262,7 @@ impl Peer {
                 leader_confirms: false,
                 durable: last,
                 distrusted: false,
+                fuzzy_until: Zxid::ZERO,
                 evidence: Evidence::default(),
                 least_epoch: Epoch(0),
                 served_in: Epoch(0),

@@ -370,8 +370,9 @@ pub(super) fn load(
 /// Finishes the tree from a leader's snapshot.
 pub(crate) fn finish_received(mut tree: Tree) -> Tree {
     if let Some(paths) = first_of(tree.finish_recovery().iter()) {
-        warn!(
-            "the leader's snapshot lacks the access control list of {paths}; nobody may access such a znode"
+        info!(
+            "the leader's snapshot lacks the access control list of {paths}, which is usual with a busy Java leader; \
+             nobody may access such a znode until a later transaction brings its list"
         );
     }
     tree

@@ -159,6 +159,11 @@ impl Learner {
             warn_of_replacement(common, end, self.config.as_deref());
             let kept = kept(common, zxid, &behind);
             common.history.restart(zxid);
+            common.fuzzy_until = match common.leader_confirms {
+                true => zxid,
+                // Only UPTODATE comes behind all that the snapshot holds (ZOOKEEPER-3104).
+                false => Zxid::new(self.epoch, u32::MAX),
+            };
             common.replace_configuration(self.config.clone());
             common.durable = kept.last().map_or(zxid, |entry| entry.zxid);
             common.rewriting = true;
@@ -229,6 +234,7 @@ impl Learner {
         self.phase = Phase::Serving;
         common.served_in = self.epoch;
         common.distrusted = false;
+        common.fuzzy_until = common.fuzzy_until.min(self.committed);
         self.send(common, Packet::Ack(Zxid::new(self.epoch, 0)));
         common.commit(self.committed.min(common.history.last()));
         common.activate(self.committed_config());

@@ -372,6 +372,21 @@ fn an_installed_snapshot_is_not_asked_for_again() {
 }
 
 #[test]
+fn only_the_snapshot_of_a_java_leader_is_fuzzy_and_only_until_uptodate() {
+    for is_grevy in [true, false] {
+        let mut peer = member(1, at(1, 3), at(1, 7));
+        promise_to(&mut peer, 2, LINK, is_grevy);
+        send_snapshot(&mut peer, at(2, 9));
+        peer.snapshot_installed(Time(0));
+        save(&mut peer);
+        assert_eq!(peer.is_fuzzy_at(at(2, 10)), !is_grevy);
+        assert!(!peer.is_fuzzy_at(at(3, 1)));
+        peer.handle_packet(Time(0), LINK, Packet::UpToDate);
+        assert!(!peer.is_fuzzy_at(at(2, 10)));
+    }
+}
+
+#[test]
 fn only_a_grevy_leader_hears_that_a_load_advances() {
     for is_grevy in [true, false] {
         let mut peer = member(1, at(1, 3), at(1, 7));

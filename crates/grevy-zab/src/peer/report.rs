@@ -160,6 +160,11 @@ impl Peer {
         }
     }
 
+    /// Whether the state after `zxid` may hold parts of later transactions, because a Java server has sent its snapshot during writes.
+    pub fn is_fuzzy_at(&self, zxid: Zxid) -> bool {
+        zxid < self.common.fuzzy_until
+    }
+
     /// Whether the leader that this learner follows tells others of its history, as only Grevy does.
     pub fn leader_tells_its_past(&self) -> bool {
         let pasts = &self.common.pasts;
