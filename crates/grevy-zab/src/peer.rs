@@ -129,6 +129,9 @@ pub struct Peer {
     heard: Heard,
     /// Learners that connected before this server knew that it leads, each with its first packet.
     parked: BTreeMap<LinkId, Option<Packet>>,
+    /// Servers that were sent away in this election for following in an earlier round. Their next connection may overtake
+    /// their next vote, so only a message that comes after the connection sends them away again.
+    sent_away: BTreeSet<ServerId>,
     /// Observers that connected before this server followed, each with its first packet.
     parked_observers: BTreeMap<LinkId, Option<Packet>>,
     part: Part,
@@ -300,6 +303,7 @@ impl Peer {
             hoped_at: Time(0),
             heard: Heard::default(),
             parked: BTreeMap::new(),
+            sent_away: BTreeSet::new(),
             parked_observers: BTreeMap::new(),
             part: Part::Looking {
                 why: "the server starts".into(),
@@ -573,6 +577,7 @@ impl Peer {
         self.leave_out(&electors);
         self.refuse_observers(NO_OBSERVERS);
         let mut leader = Leader::new(&mut self.common, now, electors);
+        self.sent_away.clear();
         while let Some((link, packet)) = self.parked.pop_first() {
             leader.link_accepted(&mut self.common, now, link);
             if let Some(packet) = packet {

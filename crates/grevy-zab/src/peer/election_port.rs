@@ -18,6 +18,7 @@ impl Peer {
             self.hoped_at = now;
         }
         self.hear_past(now, from, message);
+        self.hear_behind_link(from);
         match self.role {
             Role::Draining { .. } => self.heard.hear(now, from, message),
             Role::Leading(_) | Role::Learning(_) => {

@@ -9,6 +9,14 @@ use core::time::Duration;
 use grevy_proto::quorum::Packet;
 use grevy_proto::{ServerId, Zxid};
 
+/// The server that has introduced itself with the first packet of a waiting connection.
+fn introduced(first: &Option<Packet>) -> Option<ServerId> {
+    match first {
+        Some(Packet::LearnerInfo(info)) => info.server,
+        _ => None,
+    }
+}
+
 impl Peer {
     /// Handles a new connection to this server's quorum port.
     pub fn link_accepted(&mut self, now: Time, link: LinkId) {
@@ -30,6 +38,7 @@ impl Peer {
 
     /// Ends the connections of learners that wait for this server to lead.
     pub(super) fn send_away(&mut self, why: &str) {
+        self.sent_away.clear();
         while let Some((link, _)) = self.parked.pop_first() {
             self.common.hang_up(link, why);
         }
@@ -43,21 +52,27 @@ impl Peer {
             return;
         };
         let votes_for_itself = election.proposal().leader == self.common.me;
-        let waits = |first: &Option<Packet>| match first {
-            Some(Packet::LearnerInfo(info)) => {
-                let follows = |server| election.is_followed_in_vain(server);
-                !info.server.is_some_and(follows)
-            }
-            _ => true,
-        };
+        let mut is_late =
+            |server| election.is_followed_in_vain(server) && self.sent_away.insert(server);
         let common = &mut self.common;
         self.parked.retain(|link, first| {
-            let stays = votes_for_itself && waits(first);
+            let stays = votes_for_itself && !introduced(first).is_some_and(&mut is_late);
             if !stays {
                 common.hang_up(*link, "this server has not been elected");
             }
             stays
         });
+    }
+
+    /// Notes a message on the election port, which is newer than any waiting connection of its server.
+    pub(super) fn hear_behind_link(&mut self, server: ServerId) {
+        if self
+            .parked
+            .values()
+            .any(|it| introduced(it) == Some(server))
+        {
+            self.sent_away.remove(&server);
+        }
     }
 
     /// Reports that the connection for [`Output::Dial`] or [`Output::DialMaster`] is up.

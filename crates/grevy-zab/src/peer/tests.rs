@@ -249,6 +249,26 @@ fn learners_of_a_server_that_votes_for_another_are_sent_away() {
     }
 }
 
+/// A follower's second connection may have overtaken its vote in the present round.
+#[test]
+fn a_follower_of_an_earlier_round_is_sent_away_again_only_if_it_repeats_that_round() {
+    let mut peer = start(1);
+    let mut outdated = says(PeerState::Following, 1);
+    outdated.round = 0;
+    let hangs_up = |peer: &mut Peer| {
+        outputs(peer)
+            .iter()
+            .any(|it| matches!(it, Output::Hangup { .. }))
+    };
+    for (link, expected) in [(1, true), (2, false)] {
+        peer.handle_notification(Time(0), ServerId(2), &outdated);
+        crate::testing::introduce(&mut peer, Time(0), LinkId(link), 2);
+        assert_eq!(hangs_up(&mut peer), expected);
+    }
+    peer.handle_notification(Time(0), ServerId(2), &outdated);
+    assert!(hangs_up(&mut peer));
+}
+
 #[test]
 fn failed_joins_are_repeated_ever_more_seldom() {
     let expected = [0, 0, 10, 20, 40, 80, 160, 320, 640, 1000, 1000, 1000];
