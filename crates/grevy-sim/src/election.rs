@@ -46,6 +46,8 @@ pub struct Wires {
     held: BTreeMap<Way, usize>,
     /// Whether the first server is dialling the second.
     dialling: BTreeMap<(usize, usize), bool>,
+    /// Further delays of all messages in µs, by sender and receiver.
+    lags: BTreeMap<(usize, usize), u64>,
 }
 
 impl Wires {
@@ -61,6 +63,16 @@ impl Wires {
             last_at: BTreeMap::new(),
             held: BTreeMap::new(),
             dialling: BTreeMap::new(),
+            lags: BTreeMap::new(),
+        }
+    }
+
+    /// Draws anew which directions between so many servers lag by up to `most` µs. The quorum port then overtakes their votes.
+    pub(crate) fn draw_lags(&mut self, servers: usize, most: u64) {
+        self.lags.clear();
+        for _ in 0..self.random.index(servers * servers) {
+            let way = (self.random.index(servers), self.random.index(servers));
+            self.lags.insert(way, self.random.below(most));
         }
     }
 
@@ -234,7 +246,8 @@ fn send(ctx: &mut Context, way: Way) {
         return;
     };
     let mean = *ctx.wires.random.pick(&[100, 100, 1_000, 20_000]);
-    let delay = 10 + ctx.wires.random.around(mean);
+    let lag = ctx.wires.lags.get(&(way.from, way.to)).unwrap_or(&0);
+    let delay = 10 + lag + ctx.wires.random.around(mean);
     let now = ctx.schedule.now();
     let last = ctx.wires.last_at.get(&way).copied().unwrap_or(now);
     let at = Time(now.0 + delay).max(last);

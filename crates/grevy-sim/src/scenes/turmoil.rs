@@ -1,9 +1,11 @@
 //! Faults follow each other within single steps of elections, in any kind of ensemble. Random runs choose the time of a fault
 //! by the clock, and so hardly ever hit two steps of one election. Here a fault follows a step, and often hits the server that took it.
 
+use super::growth::wake_clients;
 use super::interrupted::{STEPS, await_steps};
 use super::{kill, restart, step_until, stop};
 use crate::checkers::liveness;
+use crate::client::Client;
 use crate::faults::{self, Kind};
 use crate::options::{Faults, Options, Quotas};
 use crate::partition;
@@ -35,6 +37,8 @@ enum Blow {
     Copy,
     Emptied,
     Partition,
+    /// Some directions of the election port lag, until the next such blow.
+    SlowVotes,
     Pause,
     DiskHangs,
     /// Clients stop or resume their requests. Epochs without writes leave no trace in the logs.
@@ -44,7 +48,7 @@ enum Blow {
 }
 
 impl Blow {
-    const ALL: [Self; 17] = [
+    const ALL: [Self; 22] = [
         Self::Kill,
         Self::PowerCut,
         Self::Restart,
@@ -56,10 +60,15 @@ impl Blow {
         Self::Copy,
         Self::Emptied,
         Self::Partition,
+        Self::SlowVotes,
         Self::Pause,
         Self::DiskHangs,
         Self::Fault(Kind::PeerLink),
         Self::Fault(Kind::OrderlyStop),
+        Self::Fault(Kind::PowerCutEverywhere),
+        Self::Fault(Kind::Clock),
+        Self::Fault(Kind::Misbehaviour),
+        Self::Fault(Kind::ReconnectStorm),
         Self::Silence,
         Self::Respite,
     ];
@@ -73,11 +82,13 @@ pub fn turmoil(seed: u64, bug: Option<Bug>, print: bool) -> Outcome {
         ..draw(seed)
     };
     let changes = options.ensemble.as_ref().is_some_and(|it| it.changes);
+    let grows = options.ensemble.as_ref().is_some_and(|it| it.grows);
     play(options, |world| {
         // Each run has few kinds of blows, so that these meet each other often.
         let weights = Blow::ALL.map(|blow| match blow {
             Blow::Kill | Blow::Restart => 1,
             Blow::Respite => 3,
+            Blow::SlowVotes => 3 * world.random.below(2),
             // Damage may stay unnoticed until a change has made its server the only voter.
             Blow::Fault(Kind::Rot) if changes => 0,
             _ => *world.random.pick(&[0, 0, 0, 1, 4]),
@@ -85,6 +96,12 @@ pub fn turmoil(seed: u64, bug: Option<Bug>, print: bool) -> Outcome {
         // Some servers then miss the first writes, and have a blank history.
         let is_quiet = world.random.one_in(3);
         world.clients.iter_mut().for_each(|it| it.quiet = is_quiet);
+        let are_java = world.random.one_in(4);
+        for server in &mut world.servers {
+            server.has_java_learners = are_java;
+        }
+        // New servers may begin a history of their own, in which no client must write.
+        let mut waiting = grows.then(|| std::mem::take(&mut world.clients));
         let mut copies = BTreeMap::new();
         for _ in 0..world.random.between(3, 60) {
             let any = world.random.index(world.servers.len());
@@ -97,12 +114,22 @@ pub fn turmoil(seed: u64, bug: Option<Bug>, print: bool) -> Outcome {
                 exchange(world, at);
             }
             bring_back_some(world);
+            admit(world, &mut waiting);
             if !world.ctx.history.violations.is_empty() {
                 return;
             }
         }
         leave_bare_quorum(world);
         world.heal();
+        if waiting.is_some() {
+            (0..world.servers.len()).for_each(|at| restart(world, at));
+            step_until(world, 3 * BOUND, has_grown);
+            admit(world, &mut waiting);
+        }
+        if waiting.is_some() {
+            let what = "the server that ran alone has no leader".into();
+            return world.ctx.history.violate("L1", what);
+        }
         liveness::await_recovery(world, 3 * BOUND);
         world.finish();
     })
@@ -112,7 +139,7 @@ pub fn turmoil(seed: u64, bug: Option<Bug>, print: bool) -> Outcome {
 fn draw(seed: u64) -> Options {
     let mut random = Random::new(seed ^ 0x7043_011e);
     let mut options = Options {
-        clients: 2,
+        clients: *random.pick(&[2, 2, 5]),
         depth: 3,
         think: *random.pick(&[10_000, 50_000, 200_000]),
         requests: 1_000,
@@ -124,12 +151,30 @@ fn draw(seed: u64) -> Options {
     if let Some(ensemble) = &mut options.ensemble {
         ensemble.voters = ensemble.voters.clamp(2, 5);
         ensemble.observers = ensemble.observers.min(2);
+        if !ensemble.grouped && random.one_in(5) {
+            (ensemble.grows, ensemble.create_db) = (true, true);
+            options.first_zxid = 40;
+        }
         if random.one_in(2) {
             // Any wait for an `initLimit` of an hour shows.
             ensemble.init_ticks = (3_600_000 / options.tick.as_millis()) as u32;
         }
     }
     options
+}
+
+/// Whether the server that ran alone leads or follows.
+fn has_grown(world: &World) -> bool {
+    let part = world.servers[0].node().map(|node| node.peer().part());
+    matches!(part, Some(Part::Leading { .. } | Part::Following { .. }))
+}
+
+/// Lets the `waiting` clients begin, if the ensemble has the data by now.
+fn admit(world: &mut World, waiting: &mut Option<Vec<Client>>) {
+    if let Some(clients) = waiting.take_if(|_| has_grown(world)) {
+        world.clients = clients;
+        wake_clients(world);
+    }
 }
 
 fn deal(world: &mut World, blow: Blow, at: usize, copies: &mut BTreeMap<usize, DiskCopy>) {
@@ -145,6 +190,7 @@ fn deal(world: &mut World, blow: Blow, at: usize, copies: &mut BTreeMap<usize, D
     let micros = random.around(mean).min(10_000_000);
     let time = Duration::from_micros(micros);
     match blow {
+        Blow::Fault(Kind::Misbehaviour) if clients.is_empty() => {}
         Blow::Fault(kind) => faults::hit(world, kind, at, None),
         Blow::Copy => match copies.remove(&at) {
             Some(copy) if rot::may_lose_disk(servers, at, ctx) => {
@@ -161,6 +207,10 @@ fn deal(world: &mut World, blow: Blow, at: usize, copies: &mut BTreeMap<usize, D
         Blow::Partition => {
             let (block, _) = partition::draw(random, servers.len(), Some(at), clients.len());
             partition::begin(ctx, block, micros);
+        }
+        Blow::SlowVotes => {
+            let most = ctx.options.tick.as_micros() as u64;
+            ctx.wires.draw_lags(servers.len(), most);
         }
         Blow::Silence => clients.iter_mut().for_each(|it| it.quiet = !it.quiet),
         Blow::Respite => {
