@@ -77,7 +77,7 @@ pub struct Backlog {
     line_has_formed: Notify,
     /// Connections with long data of znodes behind a full socket.
     to_recount: Mutex<Vec<ClientId>>,
-    /// Most bytes that clients may take up while they wait for the server.
+    /// Most bytes that clients may take up while they wait for the server, unless their lines have [admitted more](Self::is_exhausted).
     most: usize,
     long_reads: Mutex<Uploads>,
     long_writes: Mutex<Uploads>,
@@ -283,6 +283,12 @@ impl Backlog {
         self.exceeds(self.limit) && self.output.load(Ordering::Relaxed) > self.limit
     }
 
+    /// Whether clients take up more than the lines for long answers and long requests admit together.
+    fn is_exhausted(&self) -> bool {
+        let answers = || self.output.load(Ordering::Relaxed).min(self.limit / 4 * 3);
+        self.exceeds(self.most) && self.exceeds(self.limit + answers())
+    }
+
     fn has_line(&self) -> bool {
         self.has_line.load(Ordering::Relaxed)
     }
@@ -427,19 +433,21 @@ impl Held {
         now: Time,
         is_served_late: impl FnOnce() -> bool,
     ) -> bool {
+        let is_exhausted = backlog.is_exhausted();
         let patience = match self.output {
+            _ if is_exhausted => MOMENT,
             // A request on its way over a network may pause for longer than a moment.
-            0 if backlog.exceeds(backlog.most) => MOMENT,
+            0 if backlog.exceeds(backlog.most) => SHORT_PATIENCE,
             0 if backlog.exceeds(backlog.limit.max(backlog.most / 2)) => PATIENCE,
             0 => NETWORK_PATIENCE,
-            _ if backlog.exceeds(backlog.most) || backlog.has_too_much_output() => MOMENT,
-            _ if backlog.has_line() => SHORT_PATIENCE,
+            _ if backlog.has_too_much_output() => MOMENT,
+            _ if backlog.has_line() || backlog.exceeds(backlog.most) => SHORT_PATIENCE,
             _ => PATIENCE,
         };
         backlog.is_short()
             && self.bytes() > backlog.share()
             && now - self.progress > patience
-            && (backlog.exceeds(backlog.most) || !is_served_late())
+            && (is_exhausted || !is_served_late())
     }
 }
 
@@ -651,6 +659,21 @@ mod tests {
         assert!(!reading.is_too_much(&backlog, at(500), || false));
         Held::default().output(&backlog, SHORT + 1, 0);
         assert!(reading.is_too_much(&backlog, at(500), || false));
+    }
+
+    #[test]
+    fn full_rooms_for_answers_and_for_writes_end_no_steady_client_in_a_small_container() {
+        let backlog = Backlog::new(1 << 30);
+        let (mut reading, mut sending) = (Held::default(), Held::default());
+        reading.output(&backlog, FULL, 0);
+        sending.input(&backlog, FULL);
+        for held in [&reading, &sending] {
+            assert!(!held.is_too_much(&backlog, at(100), || false));
+            assert!(!held.is_too_much(&backlog, at(5000), || true));
+            assert!(held.is_too_much(&backlog, at(500), || false));
+        }
+        Held::default().input(&backlog, SHORT);
+        assert!(sending.is_too_much(&backlog, at(100), || true));
     }
 
     #[test]
