@@ -81,6 +81,22 @@ def test_clients_that_read_the_same_large_value_late_all_get_it(server):
     await_no_loans(server)
 
 
+def test_reads_behind_the_writes_of_pausing_clients_take_no_room_from_others(new_server):
+    server = new_server(kind="grevy", config=PATIENT)
+    server.environment = {"GREVY_MEMORY": "1G"}
+    value = bytes(1_000_000)
+    write = frame(int32(1) + int32(Op.SET_DATA) + records.set_data("/"))
+    with crowd_of(200, server.start().port) as crowd, connected(server.port) as other:
+        other.ok(Op.CREATE, records.create("/value", value))
+        for sock in crowd.sockets():
+            sock.sendall((write + GET_VALUE) * 4)
+            other.ok(Op.SET_DATA, records.set_data("/"))
+        with connected(server.port) as newcomer:
+            assert newcomer.ok(Op.GET_DATA, records.path_and_watch("/value"))[0] == value
+        length = 4 * (88 + 92 + len(value))
+        assert all(len(read(sock, length)) == length for sock in crowd.sockets())
+
+
 def value_of(number):
     return random.Random(number).randbytes(1_000_000)
 

@@ -332,6 +332,11 @@ impl Connection {
         self.unanswered.expected() + held
     }
 
+    /// The part of [`Connection::bytes_expected`] that the waiting reads take up themselves.
+    pub fn bytes_of_reads(&self) -> usize {
+        self.unanswered.bytes() - self.unanswered.submitted_bytes()
+    }
+
     /// Bytes of answers in the output, or more. All other output is events.
     #[inline]
     pub fn unsent_answers(&self) -> usize {

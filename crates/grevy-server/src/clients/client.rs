@@ -7,6 +7,7 @@
 
 mod apart;
 mod cost;
+mod deferred;
 mod download;
 pub(crate) mod footprint;
 mod frames;
@@ -121,6 +122,8 @@ pub struct Wire {
     pub(super) logins: usize,
     /// Bytes that are reserved for its next answer, which has waited for room.
     room: usize,
+    /// Whether its [deferred] reads have given up the room for their answers.
+    has_yielded: bool,
     /// Whether the long data in its output are listed to be counted anew.
     awaits_recount: bool,
     /// Whether the task has frames to handle and waits for the connection to accept them.
@@ -167,6 +170,7 @@ impl Wire {
             upload: None,
             logins: 0,
             room: 0,
+            has_yielded: false,
             awaits_recount: false,
             parked: false,
             is_incomplete: false,

@@ -114,23 +114,33 @@ fn pings_pass_a_write_in_line_but_none_that_waits_for_the_disk() {
     assert_ne!(next_header(&mut in_line).xid, Xid::PING);
 }
 
-#[test]
-fn pings_and_smaller_requests_pass_one_that_waits_for_the_thread_for_long_requests() {
-    let server = TestServer::new("pings-beside-long", "");
-    let (go_on, blocked) = mpsc::channel::<()>();
+/// Occupies the thread for long requests until the result is dropped.
+fn block_long_requests(server: &TestServer) -> mpsc::Sender<()> {
+    let (go_on, blocked) = mpsc::channel();
     let block = Box::new(move || _ = blocked.recv());
     server.parts.serving.node.do_apart(block, false, 0);
+    go_on
+}
+
+fn multi_of(sets: usize) -> Vec<u8> {
     let set = MultiOp::SetData(SetData {
         path: "/".into(),
         data: None,
         version: -1,
     });
+    let sets = vec![set; sets];
+    request_frame(Xid(1), OpCode::Multi, |out| encode_multi(&sets, out))
+}
+
+#[test]
+fn pings_and_smaller_requests_pass_one_that_waits_for_the_thread_for_long_requests() {
+    let server = TestServer::new("pings-beside-long", "");
+    let go_on = block_long_requests(&server);
     let question = request_frame(Xid(2), OpCode::WhoAmI, |_| {});
     let (start, end) = question.split_at(5);
     let streams = [8000, 4000].map(|parts| {
         let mut stream = Client::connect_for(server.address, TIMEOUT * 2).stream;
-        let sets = vec![set.clone(); parts];
-        let multi = request_frame(Xid(1), OpCode::Multi, |out| encode_multi(&sets, out));
+        let multi = multi_of(parts);
         // The second ping comes behind the end of a request whose start is handed over already.
         for bytes in [[&multi, &ping(), start].concat(), [end, &ping()].concat()] {
             send(&mut stream, &bytes);
@@ -145,4 +155,26 @@ fn pings_and_smaller_requests_pass_one_that_waits_for_the_thread_for_long_reques
         replies[0].zxid
     });
     assert!(small < large);
+}
+
+#[test]
+fn a_read_behind_a_write_does_not_wait_for_the_turn_of_the_next_long_write() {
+    let (server, gate) = TestServer::gated("read-before-long", "");
+    let mut stream = Client::connect_for(server.address, TIMEOUT * 2).stream;
+    let go_on = block_long_requests(&server);
+    gate.set(true);
+    let set = Client::set_frame("/", &[0; 20_000]);
+    send(
+        &mut stream,
+        &[set, Client::get_frame("/"), multi_of(8000)].concat(),
+    );
+    let client = server.parts.serving.clients.all().remove(0);
+    server.wait_until(|| client.wire().is_away, "the multi is handed over");
+    gate.set(false);
+    assert_eq!(next_header(&mut stream).err, 0);
+    assert!(receive(&mut stream).len() > 20_000);
+    send(&mut stream, &ping());
+    assert_eq!(next_header(&mut stream).xid, Xid::PING);
+    drop(go_on);
+    assert_eq!(next_header(&mut stream).err, 0);
 }

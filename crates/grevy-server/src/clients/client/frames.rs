@@ -35,37 +35,6 @@ const FEW_WRITES: usize = 4;
 const TINY: usize = 64;
 
 impl Client {
-    /// Answers reads that were deferred, or had to wait because too much output was unsent. Returns their expected bytes.
-    pub(super) fn answer_waiting(&self, now: Time) -> usize {
-        let shared = &*self.shared;
-        let tree = shared.tree.glance();
-        if tree.is_half_applied() {
-            self.pause();
-            shared.tree.wait_for_whole(self.id);
-            return 0;
-        }
-        let mut wire = self.wire();
-        replies::lend(wire.conn.buffer().tail());
-        let before = *wire.conn.stats();
-        let output_before = wire.conn.buffer().len();
-        wire.conn.lend_notebook(shared.load.lend());
-        let expected_before = wire.conn.bytes_expected();
-        wire.conn.answer_waiting(View {
-            now,
-            tree: &tree,
-            watches: &*shared.watches,
-            config: &shared.node_config,
-        });
-        let notebook = wire.conn.take_notebook();
-        shared.load.take_back(notebook, self.asker(&wire.conn));
-        self.account_long(&mut wire);
-        let output = wire.conn.buffer().len() - output_before;
-        shared
-            .stats
-            .count(Batch::Applied, &before, wire.conn.stats(), output);
-        expected_before.saturating_sub(wire.conn.bytes_expected())
-    }
-
     /// Lets the connection handle the whole frames at the start of `bytes`. Stops when it accepts
     /// no more, or when others have waited long enough for the tree. Also stops before a frame that
     /// takes long, unless this is the thread for such frames.

@@ -208,8 +208,9 @@ impl Client {
     pub(super) fn hold_output(&self, wire: &mut Wire, bytes: usize) {
         // Other threads may still try to send when the task has ended.
         if !wire.is_over {
-            let expected = wire.conn.bytes_expected() + wire.room;
-            wire.held.output(&self.shared.backlog, bytes, expected);
+            let (unread, expected) = wire.weigh_reads();
+            wire.held
+                .output(&self.shared.backlog, bytes + unread, expected + wire.room);
             let shared = wire.conn.buffer().shared_len();
             wire.held.shared(&self.shared.backlog, shared);
         }

@@ -97,8 +97,8 @@ impl Client {
         let interval = interval(wire.conn.timeout());
         // Clients should try another server if the lines for writes stand still.
         let is_stuck = wire.is_stuck(self.shared.clients.intake.last_answer(), now);
-        let may_pass =
-            self.shared.is_serving() && !is_stuck && wire.conn.lets_pings_pass(now, interval);
+        let lets_pass = wire.has_yielded || wire.conn.lets_pings_pass(now, interval);
+        let may_pass = self.shared.is_serving() && !is_stuck && lets_pass;
         drop(wire);
         self.plan_look(now + interval);
         may_pass && planned != NO_LOOK

@@ -53,7 +53,7 @@ pub struct Serve {
     next: Next,
     /// Whether the unhandled bytes were handed over to the thread for long requests.
     pub(super) is_away: bool,
-    busyness: Busyness,
+    pub(super) busyness: Busyness,
 }
 
 /// With the runtime's own data, the task takes exactly 128 bytes. One more byte would double that.
@@ -200,6 +200,9 @@ impl Serve {
                     self.finish(&reason)?;
                     continue;
                 }
+                if self.answer_reads_away() {
+                    return give_way(cx);
+                }
                 // An error comes again when the bytes are back.
                 let _ = ready!(self.poll_pings(cx));
                 continue;
@@ -213,10 +216,8 @@ impl Serve {
                     self.busyness.outgrow_trial(Handled::default(), 0);
                     return give_way(cx);
                 }
-                let clock = &self.client.shared.clock;
-                let expected = self.client.answer_waiting(clock.time());
-                self.busyness.transferred(expected);
-                if turn.is_over(clock) {
+                self.answer_reads();
+                if turn.is_over(&self.client.shared.clock) {
                     return give_way(cx);
                 }
                 continue;
@@ -330,14 +331,6 @@ impl Serve {
         !wire.parked
     }
 
-    /// Whether waiting reads may be answered: with a leader, or while the server stops. If not, the next leader wakes this task.
-    fn may_answer(&self) -> bool {
-        let (shared, mut wire) = (&self.client.shared, self.client.wire());
-        let may_answer = shared.is_serving() || shared.is_parting();
-        wire.parked |= !may_answer;
-        may_answer
-    }
-
     /// Sends all output, except events that need not keep requests waiting. After the last output of a closing connection,
     /// ends the stream.
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Left>> {
@@ -350,7 +343,7 @@ impl Serve {
             let reason = wire.conn.closing().cloned();
             let left = Left {
                 events: sent == Sent::Some,
-                reads: wire.conn.has_waiting_reads(),
+                reads: self.client.has_due_reads(&wire),
             };
             if left.events && self.client.only_lags(&mut wire) {
                 match self.client.socket.poll_write_ready(cx)? {
