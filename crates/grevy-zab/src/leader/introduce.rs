@@ -17,6 +17,8 @@ use grevy_proto::{Epoch, ServerId};
 /// How often in a row a server may come back while this end still has a connection with it. More
 /// often within `initLimit` means two servers with one id, which would replace each other for ever.
 const MAX_RETURNS: u32 = 3;
+/// Time without progress after which even a long transfer gives way to such a server.
+const STUCK: Duration = Duration::from_secs(20);
 /// Most epochs that a leader skips for a voter. More point to a damaged file, and epochs can run out.
 const MOST_FAILED_EPOCHS: u32 = 1000;
 /// Time between two warnings about the same server.
@@ -201,7 +203,9 @@ impl Leader {
             return true;
         };
         // A join that has fallen silent would keep its place for `initLimit`.
-        let is_stale = |it: &super::Progress| it.stage < Stage::Synchronised && it.is_mute(now);
+        let is_stale = |it: &super::Progress| {
+            it.stage < Stage::Synchronised && (it.is_mute(now) || it.is_stuck(now, STUCK))
+        };
         if self
             .introductions
             .comes_back(now, server, common.timing.init)

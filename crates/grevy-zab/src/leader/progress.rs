@@ -252,10 +252,13 @@ impl Progress {
 
     /// Whether the learner needs a snapshot that has not begun, or has not advanced for `limit`.
     pub fn lacks_snapshot(&self, now: Time, limit: Duration) -> bool {
-        // A Java learner is also silent while it loads a snapshot that has arrived.
-        let is_stuck = self.acknowledges && now - self.advanced.unwrap_or(self.came) >= limit;
         matches!(self.stage, Stage::WaitsForSnapshot { .. })
-            || self.transfer == Some(Transfer::Snapshot) && is_stuck
+            || self.transfer == Some(Transfer::Snapshot) && self.is_stuck(now, limit)
+    }
+
+    /// Whether the join of a Grevy learner has not advanced for `limit`. A Java learner is also silent while it loads a snapshot.
+    pub fn is_stuck(&self, now: Time, limit: Duration) -> bool {
+        self.acknowledges && now - self.advanced.unwrap_or(self.came) >= limit
     }
 
     /// Returns a proposal whose acknowledgement takes too long. `limit` is `syncLimit`.

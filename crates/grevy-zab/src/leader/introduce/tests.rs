@@ -118,3 +118,26 @@ fn a_silent_join_does_not_keep_its_server_out() {
         assert_eq!(hung_up(&outputs(&mut peer)), Some(LinkId(ended)));
     }
 }
+
+#[test]
+fn a_snapshot_that_stands_still_does_not_keep_its_server_out() {
+    let mut peer = crate::leader::synchronise::tests::established(0);
+    peer.common.timing.init = SECOND * 3600;
+    for link in 10..=13 {
+        introduce_grevy(&mut peer, Time(0), LinkId(link), 3, 1);
+    }
+    let has_nothing = Packet::AckEpoch {
+        last_zxid: at(0, 0),
+        current_epoch: Some(Epoch(0)),
+    };
+    peer.handle_packet(Time(0), LinkId(13), has_nothing);
+    for (second, link, ended) in [(19, 14, 14), (21, 15, 13)] {
+        outputs(&mut peer);
+        introduce_grevy(&mut peer, Time(0) + SECOND * second, LinkId(link), 3, 1);
+        assert_eq!(
+            hung_up(&outputs(&mut peer)),
+            Some(LinkId(ended)),
+            "at {second} s"
+        );
+    }
+}
