@@ -298,6 +298,7 @@ impl Election {
         match said.state {
             PeerState::Looking => {
                 self.established.remove(&from);
+                self.forget_outdated_past(from, said);
                 let told = self.proposal;
                 if said.round >= self.round() {
                     if votes {

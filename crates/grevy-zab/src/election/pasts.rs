@@ -134,6 +134,19 @@ impl Election {
         }
     }
 
+    /// Forgets that a candidate was empty before this election, if a voter with data says otherwise. The candidate may have frozen
+    /// after telling only some, and the voters would never agree.
+    pub(super) fn forget_outdated_past(&mut self, from: ServerId, said: &Notification) {
+        let holds = |server| self.pasts.get(&server).map(|past| past.holds);
+        let peer = self.peers.get(&said.leader);
+        if said.zxid > Zxid::ZERO
+            && [from, said.leader].map(holds) == [Holds::Data, Holds::Nothing].map(Some)
+            && !peer.is_some_and(|peer| peer.looks || peer.has_leader)
+        {
+            self.pasts.remove(&said.leader);
+        }
+    }
+
     /// Returns the servers for which this server does not vote, whatever votes it hears.
     pub(super) fn rejected(&self) -> BTreeSet<ServerId> {
         let voters = self.memberships.voters().into_iter();

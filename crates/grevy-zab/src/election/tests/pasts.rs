@@ -414,3 +414,18 @@ fn blank_servers_stop_waiting_for_a_silent_one_only_if_that_has_their_history() 
         );
     }
 }
+
+/// Server 3 was empty, got the data, and froze after telling only server 2.
+#[test]
+fn a_vote_for_a_filled_server_outweighs_only_a_summary_from_before_the_election() {
+    let (whole, nothing) = (past_end(Holds::Data, 1, 5), past_end(Holds::Nothing, 0, 0));
+    for (is_repeated, expected) in [(false, "1.5.3@1"), (true, "1.5.1@1")] {
+        let mut election = start(3, VoterStatus::Normal);
+        election.know(whole.clone(), [(ServerId(3), nothing.clone())]);
+        if is_repeated {
+            hear(&mut election, 3, "0.-1.-1@1", &nothing);
+        }
+        hear(&mut election, 2, "1.5.3@1", &whole);
+        assert_eq!(election.proposal(), &vote(expected), "{is_repeated}");
+    }
+}
