@@ -4,6 +4,7 @@
 //! Each phase has a module: [`discovery`], [`synchronise`] and [`broadcast`].
 
 mod broadcast;
+mod dialling;
 mod discovery;
 mod replaced;
 mod synchronise;
@@ -81,6 +82,8 @@ pub(crate) struct Learner {
     is_needed: bool,
     /// Since when this server waits for the leader's history although it is needed.
     kept_since: Option<Time>,
+    /// The time of the next attempt, after a connection that ended without an answer.
+    redial: Option<Time>,
 }
 
 #[derive(Debug)]
@@ -122,19 +125,7 @@ impl Learner {
         common: &mut Common,
     ) -> Self {
         common.output(Output::Became(Part::Joining { leader }));
-        // A frozen leader's system accepts the connection, but no handshake of TLS or SASL ends.
-        let timeout = match common.may_be_grevy(master.unwrap_or(leader)) {
-            true => common
-                .timing
-                .connect
-                .min(common.agreement())
-                .min(common.idle_init()),
-            false => common.timing.connect,
-        };
-        common.output(match master {
-            Some(master) => Output::DialMaster { master, timeout },
-            None => Output::Dial { leader, timeout },
-        });
+        dialling::dial(common, leader, master);
         Self {
             leader,
             master,
@@ -158,6 +149,7 @@ impl Learner {
             healed: false,
             is_needed: false,
             kept_since: None,
+            redial: None,
         }
     }
 

@@ -346,7 +346,10 @@ impl Peer {
                     };
                     Err(RoleEnded(why.into()))
                 }
-                None => Ok(()),
+                None => {
+                    learner.redial(&mut self.common, now);
+                    Ok(())
+                }
             },
             Role::Retired => Ok(()),
         };

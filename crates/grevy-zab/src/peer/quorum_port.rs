@@ -195,8 +195,15 @@ impl Peer {
         match &mut self.role {
             Role::Leading(leader) => leader.link_lost(link),
             Role::Learning(learner) if learner.link() == Some(link) => {
-                self.unreachable = Unreachable::default();
-                self.look(now, "the connection to the leader ended".into());
+                // A server that sends this one away does so at once.
+                if learner.is_unanswered() && now - self.found_at >= self.common.agreement() / 2 {
+                    let (server, port) = (learner.dials(), learner.port_name());
+                    let text = format!("server {} has not answered on its {port}", server.0);
+                    self.look_without(now, server, text);
+                } else if !learner.plan_redial(&mut self.common, now, self.found_at) {
+                    self.unreachable = Unreachable::default();
+                    self.look(now, "the connection to the leader ended".into());
+                }
             }
             _ => {
                 if let Some(relay) = &mut self.relay {
@@ -260,3 +267,6 @@ impl Peer {
         self.advance(now);
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -161,7 +161,7 @@ impl Peer {
             Role::Draining { until, .. } if self.common.is_settled() => Some(*until),
             Role::Learning(learner) => match &self.relay {
                 Some(relay) => relay.next_timeout(),
-                None => learner.gives_up_at(&self.common),
+                None => learner.redials_at().or(learner.gives_up_at(&self.common)),
             },
             Role::Draining { .. } | Role::Retired => None,
             Role::Looking(election) => {
