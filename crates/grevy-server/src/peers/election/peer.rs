@@ -83,6 +83,10 @@ impl Peer {
     pub(super) fn configure(&self, configured: Option<Vec<HostPort>>, wanted: bool) {
         let mut contact = self.contact.lock();
         let changed = contact.configured != configured || contact.wanted != wanted;
+        // Another server may get the address that this one has left.
+        if matches!((&contact.configured, &configured), (Some(old), Some(new)) if old != new) {
+            contact.told.clear();
+        }
         contact.configured = configured;
         contact.wanted = wanted;
         drop(contact);

@@ -256,6 +256,27 @@ async fn a_server_that_calls_from_a_new_address_does_not_wait_for_the_attempt_at
 }
 
 #[tokio::test]
+async fn an_address_that_a_server_gave_is_forgotten_when_the_configuration_moves_it() {
+    let (listener, old) = bind().await;
+    let mut subject = Subject::new(2, &[]);
+    is_closed(subject.call(1, &old.to_string()).await).await;
+    let connection = accept(&listener).await;
+    subject.hears(Event::Peer(1, true)).await;
+    let refusing = tokio::net::TcpSocket::new_v4().unwrap();
+    refusing.bind((old.ip(), 0).into()).unwrap();
+    for address in [old, refusing.local_addr().unwrap()] {
+        subject
+            .election
+            .configure(&roster(&[(1, address), (2, subject.address)]));
+    }
+    drop(connection);
+    // The end of the connection, and then a failed call.
+    for _ in 0..2 {
+        subject.hears(Event::Peer(1, false)).await;
+    }
+}
+
+#[tokio::test]
 async fn members_are_dialled_and_dialled_again() {
     let (listener, address) = bind().await;
     let mut subject = Subject::new(2, &[(1, address)]);
