@@ -457,3 +457,21 @@ def test_a_survivor_far_behind_a_small_tree_keeps_its_clients(new_ensemble, memo
     finally:
         ensemble.resume(late)
     held.ok(Op.SET_DATA, records.set_data("/node-0", b"held", version=1100))
+
+
+def test_a_failed_installation_does_not_bring_the_replaced_data_back(new_ensemble, tmp_path):
+    ensemble = new_ensemble("grevy", "grevy", "grevy", properties={"zookeeper.forceSnapshotSync": "true"})
+    shim = Shim(tmp_path)
+    ensemble[1].environment = shim.environment
+    ensemble.start_led_by(3)
+    ensemble.stop(1)
+    open_session(ensemble.port(3)).close()
+    (replaced,) = (ensemble[1].data / "version-2").glob("snapshot.*")
+    shim.fail_without(replaced)
+    ensemble[1].spawn()
+    ensemble.await_log(1, "Input/output error")
+    shim.heal()
+    ensemble.stop(1)
+    assert not ensemble.log_says(1, "was deleted") and not replaced.exists()
+    ensemble.start(1)
+    ensemble.await_serving(1)

@@ -3,6 +3,7 @@
  * "delay MS" in that file delays each sync, "fail" makes it return EIO. An empty or missing file changes nothing.
  * "reads MS" delays each long read, and drops synced files from the page cache, where reads would pass this library.
  * "snapshots" holds the syncs of snapshots up, until the file says something else.
+ * "without PATH" makes syncs return EIO while there is no such file.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -14,7 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { ORDER = 64, LONG_READ = 128 << 10 };
+enum { ORDER = 1024, LONG_READ = 128 << 10 };
 
 static void read_order(char order[ORDER]) {
     const char *path = getenv("DISK_SHIM");
@@ -49,7 +50,8 @@ static int sync_file(const char *name, int fd) {
         read_order(order);
     }
     delay_if(order, "delay %ld");
-    if (strncmp(order, "fail", 4) == 0) {
+    int is_gone = strncmp(order, "without ", 8) == 0 && access(order + 8, F_OK) != 0;
+    if (is_gone || strncmp(order, "fail", 4) == 0) {
         errno = EIO;
         return -1;
     }

@@ -111,6 +111,10 @@ class Shim:
         """Makes every sync fail with EIO."""
         self._order("fail")
 
+    def fail_without(self, path: Path) -> None:
+        """Makes every sync fail with EIO as soon as this file is gone."""
+        self._order(f"without {path}")
+
     def heal(self):
         self._order("")
 

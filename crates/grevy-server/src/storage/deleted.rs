@@ -38,6 +38,8 @@ pub struct Needed {
     log: Option<Zxid>,
     /// The last transaction that only a new snapshot can bring back.
     snapshot: Option<Zxid>,
+    /// Whether a rewrite of the history has begun and not succeeded. The server itself may have deleted its snapshot then.
+    is_rewriting: bool,
 }
 
 impl Needed {
@@ -51,7 +53,8 @@ impl Needed {
 #[derive(Default)]
 pub struct Lookout {
     scout: Scout,
-    log: Option<Zxid>,
+    /// The log that [`Needed`] names; `None` until the next note.
+    noted: Option<Option<Zxid>>,
     looked: Option<Instant>,
     orders: Orders,
     /// Whether the last attempt to write the log and the epochs anew failed.
@@ -64,16 +67,17 @@ impl Lookout {
     /// Notes which log is being written.
     pub fn note(&mut self, shared: &Shared, files: &Files) {
         let newest = files.log.newest();
-        if self.log != newest {
-            self.log = newest;
-            shared.needed.lock().log = newest;
+        if self.noted.replace(newest) != Some(newest) {
+            let mut needed = shared.needed.lock();
+            (needed.log, needed.is_rewriting) = (newest, false);
         }
     }
 
-    /// Forgets the log that is being written, because the server itself may delete it next.
+    /// Forgets the log that is being written and the newest snapshot, because the server itself may delete both next.
     pub fn forget_log(&mut self, shared: &Shared) {
-        self.log = None;
-        shared.needed.lock().log = None;
+        self.noted = None;
+        let mut needed = shared.needed.lock();
+        (needed.log, needed.is_rewriting) = (None, true);
     }
 
     /// Notes the last log, and writes missing epoch files and a deleted log anew, before the log's thread
@@ -254,7 +258,7 @@ fn find_lost(shared: &Shared) -> Option<Lost> {
         log: log.filter(|path| is_missing(disk, path)),
         snapshot: newest
             .map(|newest| newest.path)
-            .filter(|path| is_missing(disk, path)),
+            .filter(|path| !needed.is_rewriting && is_missing(disk, path)),
     };
     let is_whole = lost.log.is_none() && lost.snapshot.is_none() && needed.snapshot.is_none();
     if let Some(dir) = elsewhere(&shared.store) {
