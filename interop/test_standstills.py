@@ -1,7 +1,9 @@
 """Sessions, elections and log lines when a server or a client stands still."""
 
 import contextlib
+import os
 import re
+import select
 import socket
 import time
 
@@ -169,3 +171,16 @@ def test_a_late_voter_takes_the_place_of_one_that_froze_while_it_got_the_data(ne
     with frozen(ensemble[joiner]):
         ensemble.spawn(late)
         ensemble.await_serving(late, leader)
+
+
+def test_a_terminal_that_nobody_reads_does_not_keep_a_server_from_stopping(new_server):
+    server = new_server(kind="grevy", config={"snapCount": "4", "preAllocSize": "64", "forceSync": "no"})
+    reader, terminal = os.openpty()
+    with open(reader, "rb"), open(terminal, "wb"):
+        server.preexec = lambda: os.dup2(terminal, 2)
+        with Wire(server.start().port) as client:
+            client.connect()
+            # Each snapshot makes a line.
+            while select.select([], [terminal], [], 0.01)[1]:
+                client.ok(Op.SET_DATA, records.set_data("/"))
+        assert server.stop() == 0

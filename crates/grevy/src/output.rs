@@ -16,7 +16,7 @@ use rustix::fs::{FileType, fstat};
 use rustix::io::retry_on_intr;
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::fmt::Write as _;
-use std::io::{self, Write};
+use std::io::{self, IsTerminal as _, Write};
 use std::panic::{self, PanicHookInfo};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -142,7 +142,8 @@ impl Output {
             Kind::Error => LAST_WORDS.saturating_sub(handover.busy_for()),
             Kind::Last | Kind::Audit => LAST_WORDS,
         };
-        if kind == Kind::Ordinary || self.is_file() {
+        // A terminal that reports room may have too little, and then blocks like a file.
+        if kind == Kind::Ordinary || self.is_file() || self.stream.is_terminal() {
             return handover.give(lines, patience);
         }
         // A reader gets the reason for an end as long as it reads at all, if possible behind the earlier lines.
