@@ -104,3 +104,19 @@ def test_kazoo_goes_to_read_only_and_back(ensemble):
         client.stop()
         client.close()
     agree(ensemble)
+
+
+def test_writes_that_never_found_a_quorum_delay_no_refusal(new_ensemble):
+    ensemble = new_ensemble("grevy", "grevy", "grevy", properties=READ_ONLY).start_led_by(3)
+    await_quorum(ensemble)
+    large = records.set_data("/", bytes(800_000))
+    with open_session(ensemble.port(3)) as writer:
+        ensemble.pause(1)
+        ensemble.pause(2)
+        for _ in range(3):
+            writer.send(Op.SET_DATA, large)
+        wait_until(lambda: ensemble[3].ask("isro") == "ro", "server 3 is read-only")
+    with Wire(ensemble.port(3)) as client:
+        client.connect(read_only=True)
+        assert client.call(Op.SET_DATA, large)[0].err == -119
+    ensemble.kill(1, 2)

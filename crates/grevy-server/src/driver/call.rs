@@ -10,7 +10,7 @@ use crate::tree_lock::Applying;
 use grevy_node::effort;
 use grevy_node::noted::Noted;
 use grevy_node::{
-    CloseReason, Exclusive, Node, Now, Output, Part, PeerOutput, Service, Shell, Tally,
+    CloseReason, Exclusive, Node, Now, Output, Part, PeerOutput, Service, Shell, Status, Tally,
 };
 use grevy_tree::Tree;
 use parking_lot::MutexGuard;
@@ -131,7 +131,8 @@ impl Shell for Call<'_> {
         if node.tally().applied != self.before.applied {
             self.clients.time_writes();
         }
-        let is_idle = node.outstanding() == 0;
+        // A read-only server keeps its open proposals, and takes no further ones.
+        let is_idle = node.outstanding() == 0 || node.status() == Status::ReadOnly;
         let intake = &driver.clients.intake;
         intake.applied(node.decided(), node.applied(), is_idle);
         let noted = node.take_noted();
