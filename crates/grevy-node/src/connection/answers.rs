@@ -204,12 +204,16 @@ impl Connection {
             return;
         }
         self.answer_waiting(view);
+        let limit = view
+            .config
+            .output_limit
+            .saturating_add(self.extra_window as usize);
         // These reads cannot wait, or the client's next write would overtake them. No more reads
         // were accepted than had room. They exceed it by much only if others have made the data
         // much longer since. Long data stay in the tree, and the shell counts them once they are outdated.
         while self.unanswered.is_any_submitted() && self.unanswered.begins_with_read() {
             let waiting = self.unsent_answers();
-            if waiting.saturating_sub(self.output.data_len()) > view.config.output_limit {
+            if waiting.saturating_sub(self.output.data_len()) > limit {
                 return self.cut_off(waiting);
             }
             self.answer_first(view);
