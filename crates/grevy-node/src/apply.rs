@@ -101,7 +101,10 @@ impl Node {
             return self.read_only.has_asked();
         }
         self.service == Service::Open
-            && (self.has_applicable() || self.has_answered_sync() || self.forwarding.has_due())
+            && (self.has_applicable()
+                || self.has_answered_sync()
+                || self.forwarding.has_due()
+                || self.has_overdue_snapshot())
     }
 
     /// Whether [`Node::apply_committed`] has returned early since the last call of this function.
@@ -159,6 +162,8 @@ impl Node {
         }
         if self.owes_snapshot() {
             self.take_snapshot(access.tree());
+        } else if self.has_overdue_snapshot() {
+            self.count_towards_snapshot(access.tree());
         }
         let tree = access.tree();
         if tree.is_cleared() && tree.last_zxid() == self.peer.last() {

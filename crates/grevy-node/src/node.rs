@@ -190,6 +190,8 @@ pub struct Node {
     pub(crate) snapshot_is_routine: bool,
     /// Whether the next snapshot is no routine, because of a restore or of deleted files.
     pub(crate) snapshot_is_required: bool,
+    /// Whether that snapshot waits only for the end of the running one.
+    pub(crate) snapshot_is_put_off: bool,
     /// The last transaction of the log before which a snapshot is due to be taken.
     pub(crate) snapshot_at: Option<Zxid>,
     /// Progress of a snapshot that learners wait for.
@@ -327,6 +329,7 @@ impl Node {
             snapshot_running: false,
             snapshot_is_routine: false,
             snapshot_is_required: false,
+            snapshot_is_put_off: false,
             snapshot_at: None,
             snapshot_for_learners: ForLearners::No,
             digests: DigestLog::default(),

@@ -61,7 +61,7 @@ impl Node {
             return false;
         }
         self.snapshot_running = true;
-        self.snapshot_is_required = false;
+        (self.snapshot_is_required, self.snapshot_is_put_off) = (false, false);
         self.snapshot_at = None;
         self.draw_snapshot_thresholds();
         let info = tree.start_snapshot();
@@ -94,6 +94,11 @@ impl Node {
         self.snapshot_for_learners == ForLearners::Wanted && !self.snapshot_running
     }
 
+    /// Whether a required snapshot has waited for another one that has ended. No further transaction may come to begin it.
+    pub(crate) fn has_overdue_snapshot(&self) -> bool {
+        self.snapshot_is_put_off && !self.snapshot_running
+    }
+
     pub(crate) fn count_towards_snapshot(&mut self, tree: &mut Tree) {
         self.txns_until_snapshot = self.txns_until_snapshot.saturating_sub(1);
         let is_due = self.txns_until_snapshot == 0 || self.bytes_until_snapshot == 0;
@@ -106,6 +111,7 @@ impl Node {
             self.snapshot_at = Some(self.queued);
         }
         let is_required = self.snapshot_is_required;
+        self.snapshot_is_put_off = is_required && self.snapshot_running;
         if self.snapshot_at.is_some_and(|end| end <= self.applied) && self.take_snapshot(tree) {
             let is_for_learners = self.snapshot_for_learners == ForLearners::Running;
             self.snapshot_is_routine = !is_required && !is_for_learners;

@@ -241,6 +241,23 @@ fn a_snapshot_has_everything_before_the_log_file_behind_it() {
 }
 
 #[test]
+fn a_required_snapshot_follows_a_running_one_without_a_further_write() {
+    let mut world = World::new();
+    let (client, _) = world.connect();
+    world.node.take_snapshot(&mut world.tree);
+    world.create(client, "/a", 0);
+    world.sync();
+    // A restore requires a snapshot in the same way.
+    world.node.files_lost(&mut world.tree);
+    for _ in 0..2 {
+        while world.tree.snapshot_slice(usize::MAX, &mut Vec::new()) {}
+        world.node.snapshot_done(world.now, true);
+        world.sync();
+    }
+    assert_eq!(world.snapshots, [Zxid(1), Zxid(2)]);
+}
+
+#[test]
 fn only_the_frame_that_needs_them_waits_for_answers() {
     let mut world = World::new();
     let (client, _) = world.connect();
