@@ -118,7 +118,8 @@ impl Backlog {
             to_recount: Mutex::default(),
             most,
             long_reads: Mutex::new(Uploads::within(limit / 8)),
-            long_writes: Mutex::new(Uploads::within(limit / 2)),
+            // The buffers of senders that wait for their next turn take as much again.
+            long_writes: Mutex::new(Uploads::within((limit / 2).min(most / 4))),
             // Together with the passes, this stays below the amount from which on waiting clients are disconnected.
             received: Received::within((most / 4).min(limit / 4 * 3)),
             spills: SpillRoom::within(budget.spills()),
@@ -289,6 +290,11 @@ impl Backlog {
         self.exceeds(self.most) && self.exceeds(self.limit + answers())
     }
 
+    /// Whether senders that pause must go soon, so that steady ones need not.
+    fn is_nearly_exhausted(&self) -> bool {
+        self.exceeds(self.limit.clamp(self.most / 2, self.most / 4 * 3))
+    }
+
     fn has_line(&self) -> bool {
         self.has_line.load(Ordering::Relaxed)
     }
@@ -438,7 +444,7 @@ impl Held {
             _ if is_exhausted => MOMENT,
             // A request on its way over a network may pause for longer than a moment.
             0 if backlog.exceeds(backlog.most) => SHORT_PATIENCE,
-            0 if backlog.exceeds(backlog.limit.max(backlog.most / 2)) => PATIENCE,
+            0 if backlog.is_nearly_exhausted() => PATIENCE,
             0 => NETWORK_PATIENCE,
             _ if backlog.has_too_much_output() => MOMENT,
             _ if backlog.has_line() || backlog.exceeds(backlog.most) => SHORT_PATIENCE,
@@ -674,6 +680,14 @@ mod tests {
         }
         Held::default().input(&backlog, SHORT);
         assert!(sending.is_too_much(&backlog, at(100), || true));
+    }
+
+    #[test]
+    fn paused_senders_go_before_a_small_container_is_exhausted() {
+        let (backlog, mut paused) = (Backlog::new(1 << 30), Held::default());
+        paused.input(&backlog, FULL + 1);
+        let must_go = |millis| paused.is_too_much(&backlog, at(millis), || false);
+        assert_eq!([900, 1100].map(must_go), [false, true]);
     }
 
     #[test]

@@ -81,6 +81,8 @@ pub struct Uploads {
     last_whole: Option<Time>,
     /// Connections that have lost a pass with which they had made progress.
     interrupted: HashSet<ClientId>,
+    /// The parts of steady senders whose turns have ended, in bytes, until they ask again.
+    resting: HashMap<ClientId, usize>,
     /// The order of those who wait. May name connections that have left.
     line: FairLine<ClientId>,
     waiting: HashMap<ClientId, (Upload, Waker)>,
@@ -103,6 +105,7 @@ impl Uploads {
             last_return: None,
             last_whole: None,
             interrupted: HashSet::new(),
+            resting: HashMap::new(),
             line: FairLine::default(),
             waiting: HashMap::new(),
         }
@@ -119,6 +122,7 @@ impl Uploads {
         if has_pass || self.waiting.contains_key(&id) {
             return has_pass;
         }
+        self.resting.remove(&id);
         let goes_first = self.interrupted.remove(&id);
         if goes_first {
             self.last_return = Some(now);
@@ -153,6 +157,7 @@ impl Uploads {
     /// Ends a connection's pass, or its wait for one.
     pub fn end(&mut self, id: ClientId, now: Time) {
         self.waiting.remove(&id);
+        self.resting.remove(&id);
         self.interrupted.remove(&id);
         if let Some(pass) = self.passes.remove(&id) {
             self.bytes -= pass.upload.len;
@@ -168,6 +173,7 @@ impl Uploads {
         // Every connection has its first bytes without a pass.
         let part = |upload: &Upload| upload.received.saturating_sub(LONG);
         let mut parts: usize = self.waiting.values().map(|(it, _)| part(it)).sum();
+        parts += self.resting.values().sum::<usize>();
         let patience = self.patience(now);
         self.passes.retain(|id, pass| {
             let has_stalled = now - pass.since > patience.min(PATIENCE);
@@ -178,7 +184,9 @@ impl Uploads {
             if !gives_way || pass.upload.received >= pass.upload.len {
                 return true;
             }
-            if has_stalled && pass.has_progressed {
+            if !has_stalled {
+                self.resting.insert(*id, part(&pass.upload));
+            } else if pass.has_progressed {
                 self.interrupted.insert(*id);
             }
             parts += part(&pass.upload);
@@ -347,5 +355,20 @@ mod tests {
             uploads.end(ClientId(2), at(1000));
             assert_eq!(holders(&uploads), [next]);
         }
+    }
+
+    #[test]
+    fn the_part_of_a_sender_whose_turn_has_ended_counts_until_it_leaves() {
+        let mut uploads = Uploads::default();
+        let admitted = [1, 2, 3].map(|id| ask(&mut uploads, id, ROOM));
+        assert_eq!(admitted, [true, false, false]);
+        for (id, millis) in [(1, 1001), (2, 2002)] {
+            uploads.received(ClientId(id), ROOM / 2 + LONG, at(millis));
+            uploads.pass_over_slow(at(millis));
+            assert_eq!(holders(&uploads), [2]);
+        }
+        uploads.end(ClientId(1), at(2002));
+        uploads.pass_over_slow(at(2002));
+        assert_eq!(holders(&uploads), [3]);
     }
 }

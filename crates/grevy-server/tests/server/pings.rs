@@ -115,7 +115,7 @@ fn pings_pass_a_write_in_line_but_none_that_waits_for_the_disk() {
 }
 
 /// Occupies the thread for long requests until the result is dropped.
-fn block_long_requests(server: &TestServer) -> mpsc::Sender<()> {
+pub fn block_long_requests(server: &TestServer) -> mpsc::Sender<()> {
     let (go_on, blocked) = mpsc::channel();
     let block = Box::new(move || _ = blocked.recv());
     server.parts.serving.node.do_apart(block, false, 0);

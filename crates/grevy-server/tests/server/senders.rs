@@ -1,8 +1,11 @@
 //! Tests that a client which sends is not taken for one that stands still, while memory is short.
 
-use crate::client::Client;
+use crate::client::{Client, request_frame};
+use crate::pings::block_long_requests;
 use crate::test_server::TestServer;
 use grevy_node::Time;
+use grevy_proto::request::WatchOf;
+use grevy_proto::{Encode as _, OpCode, Xid};
 use grevy_server::clients::backlog::{Backlog, Held};
 use std::io::Write;
 use std::time::Duration;
@@ -53,4 +56,33 @@ fn a_few_bytes_for_a_large_buffer_count_as_progress() {
     // The end of the connection would have freed the buffer, too.
     client.stream.write_all(&long[20..]).expect("it is taken");
     client.receive();
+}
+
+#[test]
+fn a_long_request_stops_counting_as_unfinished_before_its_worker_is_back() {
+    let server = TestServer::new("handled-apart", "");
+    let mut clients = server.neighbours(2, || {
+        let client = Client::connect(server.address);
+        (client.local_address(), client)
+    });
+    let all = server.parts.serving.clients.all();
+    let [served, neighbour] = [0, 1].map(|at| {
+        let found = all
+            .iter()
+            .find(|it| it.peer() == clients[at].local_address());
+        found.expect("a connection")
+    });
+    let go_on = block_long_requests(&server);
+    let (path, kind) = ("/long".repeat(20_000).into(), 0);
+    let watch = request_frame(Xid(1), OpCode::AddWatch, |out| {
+        WatchOf { path, kind }.encode(out)
+    });
+    clients[0].stream.write_all(&watch).expect("it is taken");
+    server.wait_until(|| served.wire().is_away, "the request is handed over");
+    // The worker waits for this lock.
+    let _locked = neighbour.wire();
+    neighbour.wake();
+    drop(go_on);
+    clients[0].receive();
+    assert!(!served.wire().held.has_input());
 }

@@ -213,10 +213,12 @@ impl Client {
         let is_over = {
             let mut wire = self.wire();
             wire.is_away = false;
+            // The client is not to blame for the wait.
+            wire.held.progress(self.shared.clock.time());
             wire.is_incomplete = !bytes.is_empty();
-            match wire.is_over {
+            match wire.is_over || bytes.is_empty() {
                 true => wire.held.input(&self.shared.backlog, 0),
-                false => wire.handed = Some(bytes).filter(|bytes| !bytes.is_empty()),
+                false => wire.handed = Some(bytes),
             }
             wire.is_over
         };

@@ -260,6 +260,8 @@ impl Client {
         *wire.conn.buffer() = OutputBuffer::default();
         wire.sent = 0;
         self.hold_output(wire, 0);
+        // Others must not be cut off for a buffer that the task is about to free.
+        wire.held.input(&self.shared.backlog, 0);
         self.abort();
     }
 
