@@ -316,6 +316,8 @@ impl Recovery<'_> {
             {
                 return Ok(Loaded::Other(holds));
             }
+            // A leader gives its configuration the first zxid of its epoch, which no transaction has.
+            holds = holds.filter(|holds| !self.options.member || holds.counter() != 0);
         }
         // A snapshot taken during writes is consistent only once the last of these is replayed.
         Ok(match holds {

@@ -510,8 +510,15 @@ fn a_leader_s_snapshot_without_trailers_keeps_the_zxid_in_its_name() {
 /// A member that gets lost data back has not promised the leader's epoch.
 #[test]
 fn a_leader_s_snapshot_without_trailers_and_promise_keeps_its_zxid_through_a_crash() {
-    let (name, plain) = (z(18, 3), Compression::None);
-    let file = tree_snapshot(name, z(17, 3), Trailers::None, plain);
+    check_crashes_of_installation(z(18, 3), z(17, 3));
+    // A new leader gives its configuration the first zxid of its epoch, without a transaction.
+    check_crashes_of_installation(z(0, 40), z(1, 0));
+}
+
+/// Checks that the snapshot `name` with this `newest` change counts by its name, or not at all.
+fn check_crashes_of_installation(name: Zxid, newest: Zxid) {
+    let plain = Compression::None;
+    let file = tree_snapshot(name, newest, Trailers::None, plain);
     // The body lies between the header and the seal.
     let body = &file[16..file.len() - 13];
     for step in 0.. {
