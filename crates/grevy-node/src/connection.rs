@@ -150,6 +150,8 @@ pub struct Connection {
     defers: bool,
     /// See [`Connection::widen_window`].
     extra_window: u32,
+    /// The largest such amount so far. Its reads may still be unanswered.
+    widest_window: u32,
     output: OutputBuffer,
     /// Bytes of events in the output, or more: sent events are not subtracted at once.
     events: usize,
@@ -190,6 +192,7 @@ impl Connection {
             is_patient: false,
             defers: false,
             extra_window: 0,
+            widest_window: 0,
             output: OutputBuffer::default(),
             events: 0,
             answers: UnsentAnswers::default(),

@@ -207,7 +207,7 @@ impl Connection {
         let limit = view
             .config
             .output_limit
-            .saturating_add(self.extra_window as usize);
+            .saturating_add(self.widest_window as usize);
         // These reads cannot wait, or the client's next write would overtake them. No more reads
         // were accepted than had room. They exceed it by much only if others have made the data
         // much longer since. Long data stay in the tree, and the shell counts them once they are outdated.

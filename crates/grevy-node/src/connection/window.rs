@@ -28,6 +28,7 @@ impl Connection {
     #[inline]
     pub fn widen_window(&mut self, bytes: usize) {
         self.extra_window = u32::try_from(bytes).unwrap_or(u32::MAX);
+        self.widest_window = self.widest_window.max(self.extra_window);
     }
 
     #[inline]
