@@ -84,7 +84,7 @@ impl Peer {
         let mut contact = self.contact.lock();
         let changed = contact.configured != configured || contact.wanted != wanted;
         // Another server may get the address that this one has left.
-        if matches!((&contact.configured, &configured), (Some(old), Some(new)) if old != new) {
+        if configured.is_some() && contact.configured != configured {
             contact.told.clear();
         }
         contact.configured = configured;

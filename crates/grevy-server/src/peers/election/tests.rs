@@ -264,11 +264,8 @@ async fn an_address_that_a_server_gave_is_forgotten_when_the_configuration_moves
     subject.hears(Event::Peer(1, true)).await;
     let refusing = tokio::net::TcpSocket::new_v4().unwrap();
     refusing.bind((old.ip(), 0).into()).unwrap();
-    for address in [old, refusing.local_addr().unwrap()] {
-        subject
-            .election
-            .configure(&roster(&[(1, address), (2, subject.address)]));
-    }
+    let moved = [(1, refusing.local_addr().unwrap()), (2, subject.address)];
+    subject.election.configure(&roster(&moved));
     drop(connection);
     // The end of the connection, and then a failed call.
     for _ in 0..2 {
