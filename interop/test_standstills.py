@@ -181,6 +181,8 @@ def test_a_terminal_that_nobody_reads_does_not_keep_a_server_from_stopping(new_s
         with Wire(server.start().port) as client:
             client.connect()
             # Each snapshot makes a line.
+            end = time.monotonic() + 60
             while select.select([], [terminal], [], 0.01)[1]:
+                assert time.monotonic() < end, "the terminal does not fill up"
                 client.ok(Op.SET_DATA, records.set_data("/"))
         assert server.stop() == 0

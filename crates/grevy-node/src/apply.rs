@@ -539,7 +539,7 @@ impl Node {
         self.applied_for_own_client = committed.origin.is_some();
         self.tally.apply(header.time, self.peer.leads());
         self.tally.count_ttl(txn, with_ttl, tree.ttl_znodes_count());
-        if tree.config().digest {
+        if tree.config().digest && !self.peer.is_fuzzy_at(header.zxid) {
             self.digests.applied(header.zxid, || tree.digest());
         }
         Changed {

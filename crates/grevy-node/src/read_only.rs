@@ -50,8 +50,8 @@ impl ReadOnly {
 impl Node {
     /// When the read-only mode is to begin, if it is.
     pub(crate) fn read_only_due(&self) -> Option<Time> {
-        let waits =
-            matches!(self.service, Service::Paused | Service::Closed) && !self.peer.is_rewriting();
+        let is_whole = !self.peer.is_rewriting() && !self.peer.is_fuzzy_at(self.applied);
+        let waits = matches!(self.service, Service::Paused | Service::Closed) && is_whole;
         let may = self.config.read_only && self.peer.is_member() && !self.is_stopping();
         let looking = self.read_only.looking.filter(|_| waits && may)?;
         Some(looking + GRACE.max(self.config.tick))

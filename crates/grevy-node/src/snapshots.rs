@@ -112,7 +112,8 @@ impl Node {
         }
         let is_required = self.snapshot_is_required;
         self.snapshot_is_put_off = is_required && self.snapshot_running;
-        if self.snapshot_at.is_some_and(|end| end <= self.applied) && self.take_snapshot(tree) {
+        let is_reached = |end| end <= self.applied && !self.peer.is_fuzzy_at(self.applied);
+        if self.snapshot_at.is_some_and(is_reached) && self.take_snapshot(tree) {
             let is_for_learners = self.snapshot_for_learners == ForLearners::Running;
             self.snapshot_is_routine = !is_required && !is_for_learners;
         }

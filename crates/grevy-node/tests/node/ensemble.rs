@@ -382,3 +382,26 @@ fn waiting_creates_get_no_numbers_that_clients_have_seen_in_a_cleared_history() 
         );
     }
 }
+
+#[test]
+fn states_behind_a_java_snapshot_leave_no_digests_until_the_join_ends() {
+    for (leaders_are_java, expected) in [(false, 1), (true, 0)] {
+        let mut cluster = Cluster::new(3, 0, 1);
+        cluster.leaders_are_java = leaders_are_java;
+        cluster.start(1);
+        cluster.start(2);
+        cluster.run_until("a leader", SECONDS, |c| c.serves(1) && c.serves(2));
+        let client = cluster.connect(1);
+        cluster.run_until("a session", SECONDS, |c| c.session(1, client).is_some());
+        cluster.start(0);
+        cluster.run_until("a snapshot", SECONDS, |c| c.node(0).peer().is_rewriting());
+        cluster.stuck.insert(0);
+        for number in 0..200 {
+            cluster.create(1, client, &format!("/{number}"));
+        }
+        cluster.run_until("the writes", SECONDS, |c| c.exists(1, "/199"));
+        cluster.stuck.clear();
+        cluster.all_serve(SECONDS);
+        assert_eq!(cluster.node(0).digests().to_vec().len(), expected);
+    }
+}

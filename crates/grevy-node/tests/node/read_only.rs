@@ -109,9 +109,10 @@ fn read_only_mode_ends_when_there_is_a_leader() {
     cluster.check_agreement();
 }
 
-#[test]
-fn no_read_is_served_before_the_snapshot_of_a_lost_leader_is_installed() {
+/// Leaves server 0 alone while its disk stands still in the installation of a snapshot.
+fn left_while_installing(leaders_are_java: bool) -> Cluster {
     let mut cluster = left_alone();
+    cluster.leaders_are_java = leaders_are_java;
     cluster.start(1);
     cluster.start(2);
     cluster.all_serve(SECONDS);
@@ -123,6 +124,20 @@ fn no_read_is_served_before_the_snapshot_of_a_lost_leader_is_installed() {
     cluster.kill(1);
     cluster.kill(2);
     cluster.run_for(SECONDS);
+    cluster
+}
+
+#[test]
+fn no_read_is_served_from_a_java_snapshot_without_the_transactions_behind_it() {
+    let mut cluster = left_while_installing(true);
+    cluster.stuck.clear();
+    cluster.run_for(SECONDS);
+    assert_eq!(cluster.status(0), Some(Status::Joining));
+}
+
+#[test]
+fn no_read_is_served_before_the_snapshot_of_a_lost_leader_is_installed() {
+    let mut cluster = left_while_installing(false);
     assert_eq!(cluster.status(0), Some(Status::Joining));
     cluster.stuck.clear();
     cluster.run_until("read-only", SECONDS, |c| {

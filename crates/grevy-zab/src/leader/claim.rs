@@ -132,7 +132,7 @@ impl Claim {
         !self.heard.contains_key(&server) && self.waits_for(common, now, server)
     }
 
-    /// Whether a voter that is there may still tell of its history. A restored copy doubts its files only after hearing others.
+    /// Whether a voter that is there may still tell of its history. A restored copy without transactions doubts its files only after hearing others.
     fn may_tell(&self, common: &Common, now: Time, server: ServerId) -> bool {
         let is_connected = common.connected.get(&server) == Some(&true);
         let tells = self.heard.get(&server).copied().unwrap_or(is_connected);

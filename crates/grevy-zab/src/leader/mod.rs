@@ -560,6 +560,7 @@ impl Leader {
         common.commit(common.history.last());
         let proposed = common.members.proposed().cloned();
         common.activate(proposed);
+        common.fuzzy_until = common.fuzzy_until.min(common.history.last());
         let epoch = self.epoch;
         common.output(Output::Became(Part::Leading { epoch }));
         self.next_ping = now + common.ping_interval();

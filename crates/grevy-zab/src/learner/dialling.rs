@@ -7,7 +7,7 @@ use crate::time::Time;
 use core::time::Duration;
 use grevy_proto::ServerId;
 
-/// Longest time that a Java server takes from its election until it listens for learners.
+/// Time that an elected Java server gets to listen for learners. It needs some hundred ms.
 const JAVA_OPENS: Duration = Duration::from_secs(2);
 /// Pause before another attempt.
 const PAUSE: Duration = Duration::from_millis(100);

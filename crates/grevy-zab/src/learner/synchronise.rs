@@ -234,7 +234,10 @@ impl Learner {
         self.phase = Phase::Serving;
         common.served_in = self.epoch;
         common.distrusted = false;
-        common.fuzzy_until = common.fuzzy_until.min(self.committed);
+        common.fuzzy_until = common
+            .fuzzy_until
+            .min(self.committed)
+            .min(common.history.last());
         self.send(common, Packet::Ack(Zxid::new(self.epoch, 0)));
         common.commit(self.committed.min(common.history.last()));
         common.activate(self.committed_config());

@@ -195,7 +195,7 @@ impl Peer {
         match &mut self.role {
             Role::Leading(leader) => leader.link_lost(link),
             Role::Learning(learner) if learner.link() == Some(link) => {
-                // A server that sends this one away does so at once.
+                // A quick end is no failure: the other server may have changed its vote.
                 if learner.is_unanswered() && now - self.found_at >= self.common.agreement() / 2 {
                     let (server, port) = (learner.dials(), learner.port_name());
                     let text = format!("server {} has not answered on its {port}", server.0);

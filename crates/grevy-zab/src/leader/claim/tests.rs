@@ -266,10 +266,10 @@ fn the_last_copy_leads_though_a_history_is_told_late() {
     }
 }
 
-/// Server 1 has missed the epoch. Server 3 was restored from an old copy, and doubts its files only after hearing this server.
+/// Server 1 has missed the epoch. Server 3 was restored from a copy without transactions, and doubts it only after hearing others.
 #[test]
 fn a_restored_copy_does_not_object_though_its_summary_comes_late() {
-    for earlier in [None, Some("data 2 8 0 8589934593 77 1:2:3/2")] {
+    for earlier in [None, Some("sessions 2 8 0 0 77 1:2:3/2")] {
         let mut peer = of_epoch_9();
         let run = peer.common.run;
         let lagging = alloc::format!("data 3 7 {run} 12884901889 77 1:2:3/2");
@@ -279,7 +279,7 @@ fn a_restored_copy_does_not_object_though_its_summary_comes_late() {
         }
         introduce_grevy(&mut peer, Time(0), LinkId(1), 1, 3);
         introduce_grevy(&mut peer, Time(0), LinkId(3), 3, 2);
-        let restored = alloc::format!("remains 2 8 {run} 8589934593 77 1:2:3/2");
+        let restored = alloc::format!("remains 0 8 {run} 0 77 1:2:3/2");
         tell(&mut peer, Time(0), 3, &restored);
         assert!(!peer.is_refuted(), "{earlier:?}");
         peer.handle_timeout(peer.next_timeout().unwrap());
