@@ -83,6 +83,7 @@ pub fn turmoil(seed: u64, bug: Option<Bug>, print: bool) -> Outcome {
     };
     let changes = options.ensemble.as_ref().is_some_and(|it| it.changes);
     let grows = options.ensemble.as_ref().is_some_and(|it| it.grows);
+    let init_limit = options.tick * options.ensemble.as_ref().map_or(0, |it| it.init_ticks);
     play(options, |world| {
         // Each run has few kinds of blows, so that these meet each other often.
         let weights = Blow::ALL.map(|blow| match blow {
@@ -96,7 +97,8 @@ pub fn turmoil(seed: u64, bug: Option<Bug>, print: bool) -> Outcome {
         // Some servers then miss the first writes, and have a blank history.
         let is_quiet = world.random.one_in(3);
         world.clients.iter_mut().for_each(|it| it.quiet = is_quiet);
-        let are_java = world.random.one_in(4);
+        // A leader waits `initLimit` for a silent Java learner, which may be writing a snapshot.
+        let are_java = world.random.one_in(4) && init_limit < BOUND;
         for server in &mut world.servers {
             server.has_java_learners = are_java;
         }
