@@ -48,6 +48,8 @@ pub struct Wires {
     dialling: BTreeMap<(usize, usize), bool>,
     /// Further delays of all messages in µs, by sender and receiver.
     lags: BTreeMap<(usize, usize), u64>,
+    /// Whether a broken connection is dialled again without a message to send, as the shell does.
+    pub(crate) redials: bool,
 }
 
 impl Wires {
@@ -64,6 +66,7 @@ impl Wires {
             held: BTreeMap::new(),
             dialling: BTreeMap::new(),
             lags: BTreeMap::new(),
+            redials: false,
         }
     }
 
@@ -195,6 +198,9 @@ pub fn handle(ctx: &mut Context, servers: &mut [Server], event: Event) {
             if ctx.wires.between(a, b) == Some(connection) {
                 ctx.wires.forget(a, b);
                 tell(ctx, servers, a, b, false);
+                if ctx.wires.redials {
+                    dial(ctx, a, b);
+                }
             }
         }
     }

@@ -123,6 +123,8 @@ pub fn turmoil(seed: u64, bug: Option<Bug>, print: bool) -> Outcome {
         }
         leave_bare_quorum(world);
         world.heal();
+        // Without an election, nothing else would make a lost connection anew.
+        world.ctx.wires.redials = true;
         if waiting.is_some() {
             (0..world.servers.len()).for_each(|at| restart(world, at));
             step_until(world, 3 * BOUND, has_grown);
