@@ -213,6 +213,14 @@ impl MemDisk {
         state.durable_names.remove(path.as_ref());
     }
 
+    /// Takes all files away, durably. No crash brings one back whose creation or deletion was not synced.
+    pub fn lose_all(&self) {
+        let mut state = self.state();
+        state.names.clear();
+        state.durable_names.clear();
+        state.pending.clear();
+    }
+
     /// Turns a file into a link to one that is gone.
     pub fn cut_link(&self, path: impl AsRef<Path>) {
         self.bar(path, (ErrorKind::NotFound, false));

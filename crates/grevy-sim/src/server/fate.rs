@@ -108,10 +108,7 @@ impl Server {
         let at = ctx.schedule.now();
         trace!(ctx.trace, at, "s{} disk emptied", self.index);
         ctx.counts.fault("emptied disk");
-        // A deleted file comes back after a power cut, unless its deletion is durable.
-        for (path, _) in [self.disk.files(), self.disk.durable().files()].concat() {
-            self.disk.lose(&path);
-        }
+        self.disk.lose_all();
         self.rot = None;
         ctx.history.ledger.emptied(self.index);
     }
