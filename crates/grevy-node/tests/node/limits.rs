@@ -310,6 +310,19 @@ fn reads_before_a_submitted_write_are_answered_without_room() {
 }
 
 #[test]
+fn reads_of_a_wide_window_keep_their_margin_after_it_has_narrowed() {
+    for (reads, is_cut_off) in [(7, false), (9, true)] {
+        let (mut world, client) = reader();
+        world.widen_window(client, 2 * SIZE);
+        ask_for_more_than_expected(&mut world, client, reads);
+        world.set(client, "/small", b"");
+        world.widen_window(client, 0);
+        world.sync();
+        assert_eq!(world.closing(client).is_some(), is_cut_off, "{reads}");
+    }
+}
+
+#[test]
 fn events_cut_off_a_client_that_does_not_read_them_but_none_that_reads_an_answer() {
     let (mut world, client) = reader();
     let (writer, _) = world.connect();
