@@ -25,7 +25,7 @@ pub use aside::{lagging, with_other_data};
 pub use bare::{Absence, bare_quorum, frozen_before_newleader};
 pub use cut_off::leader_cut_off;
 pub use dying::{Trouble, dying_clients};
-pub use growth::{Order, emptied_and_down, one_becomes_three, two_emptied};
+pub use growth::{Order, emptied_after_growth, emptied_and_down, one_becomes_three, two_emptied};
 pub use interrupted::{Outage, interrupted_elections};
 pub use java::java_learners;
 pub use lost::lost_for_good;

@@ -4,12 +4,12 @@ use grevy_sim::Bug;
 use grevy_sim::scenes::{
     Absence, Deafness, Failing, Loss, Order, Outage, RestoredFrom, Sessions, Trouble, WithoutVote,
     all_restored, bare_quorum, change_broken_off, change_half_heard, change_interrupted,
-    changing_masters, counter_runs_out, deaf_servers, dying_clients, emptied_and_down,
-    emptied_beside_strange_data, frozen_before_newleader, full_together, heir_that_stands_still,
-    held_lock, interrupted_elections, java_learners, lagging, lagging_and_damaged, leader_cut_off,
-    leader_removed, lost_for_good, one_becomes_three, passing_data, restored_and_down,
-    restored_while_running, rolling_restart, turmoil, two_emptied, unknown_epoch, unreachable_heir,
-    vote_given_back, with_other_data,
+    changing_masters, counter_runs_out, deaf_servers, dying_clients, emptied_after_growth,
+    emptied_and_down, emptied_beside_strange_data, frozen_before_newleader, full_together,
+    heir_that_stands_still, held_lock, interrupted_elections, java_learners, lagging,
+    lagging_and_damaged, leader_cut_off, leader_removed, lost_for_good, one_becomes_three,
+    passing_data, restored_and_down, restored_while_running, rolling_restart, turmoil, two_emptied,
+    unknown_epoch, unreachable_heir, vote_given_back, with_other_data,
 };
 use std::time::Duration;
 
@@ -187,6 +187,19 @@ fn an_emptied_server_waits_for_one_that_may_have_more() {
     }
     let found = (1..=SEEDS).any(|seed| {
         let outcome = emptied_and_down(seed, Some(Bug::TakesItselfForNew));
+        !outcome.violations.is_empty()
+    });
+    assert!(found);
+}
+
+#[test]
+fn a_server_that_crashed_while_growing_is_not_the_only_voter_any_more() {
+    for seed in 1..=2 * SEEDS {
+        let outcome = emptied_after_growth(seed, None);
+        assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+    }
+    let found = (1..=2 * SEEDS).any(|seed| {
+        let outcome = emptied_after_growth(seed, Some(Bug::TakesItselfForNew));
         !outcome.violations.is_empty()
     });
     assert!(found);

@@ -26,7 +26,7 @@ const SERVED: &str = "#served ";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Voters {
     servers: BTreeSet<ServerId>,
-    /// The least number of them that could agree on something.
+    /// The least number of them that could agree on something; 0 if other servers may have gone on without them.
     enough: usize,
 }
 
@@ -83,6 +83,25 @@ impl Voters {
     pub(crate) fn without(mut self, server: ServerId) -> Self {
         self.servers.remove(&server);
         self
+    }
+
+    /// Notes that the voters of `quorum` are about to get the history. New ones may be enough to go on by themselves.
+    pub(crate) fn hand_over(&mut self, quorum: &Quorum) {
+        if quorum.is_quorum(|server| !self.contains(server)) {
+            self.enough = 0;
+        }
+    }
+
+    /// Whether further voters that are `in_force` may have had a say since. The history can reach them only
+    /// through one of these voters, so each must be heard, and must still `tell` the same voters.
+    pub(crate) fn may_have_grown<'a>(
+        &self,
+        in_force: &BTreeSet<ServerId>,
+        tell: impl Fn(ServerId) -> Option<&'a Self>,
+    ) -> bool {
+        let mut old = self.servers.intersection(in_force);
+        !in_force.is_subset(&self.servers)
+            && (self.enough == 0 || old.any(|server| tell(*server) != Some(self)))
     }
 
     /// Whether everything that they have agreed on is known, once those that `bring` their

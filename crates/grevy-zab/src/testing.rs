@@ -72,6 +72,14 @@ pub(crate) fn empty_in(epoch: Epoch) -> Peer {
     recovered(members, 1, zero, zero, epoch, VoterStatus::Abstaining)
 }
 
+/// Server 1 of so many, without any data.
+pub(crate) fn empty_among(voters: i64) -> Peer {
+    let line = |id| alloc::format!("server.{id}=s{id}:1:2\n");
+    let members = EnsembleMembers::parse(&(1..=voters).map(line).collect::<String>()).unwrap();
+    let zero = Zxid::ZERO;
+    recovered(members, 1, zero, zero, Epoch(0), VoterStatus::Empty)
+}
+
 fn recovered(
     members: EnsembleMembers,
     id: i64,

@@ -1,7 +1,7 @@
 //! Scenes of empty servers. A server that ran alone becomes one of three, with the servers started
 //! in every order, or members of an ensemble lose their disks.
 
-use super::{options, restart, stop};
+use super::{options, restart, step_until, stop};
 use crate::options::Options;
 use crate::planted::Bug;
 use crate::run::{Outcome, play};
@@ -140,19 +140,52 @@ pub fn emptied_and_down(seed: u64, bug: Option<Bug>) -> Outcome {
         world.run_for(Duration::from_secs(2));
         stop(world, lagging);
         world.run_for(Duration::from_secs(2));
-        stop(world, whole);
-        stop(world, emptied);
-        world.servers[emptied].empty_disk(&mut world.ctx);
-        for server in [emptied, lagging] {
-            restart(world, server);
-        }
-        world.run_for(Duration::from_secs(6));
-        if leader(world).is_some() && world.ctx.history.violations.is_empty() {
-            let what = "an empty server and a lagging one go on without the third".into();
-            return world.ctx.history.violate("P30", what);
-        }
-        world.end();
+        end_with_lost_disk(world, [whole, emptied, lagging]);
     })
+}
+
+/// A server that ran alone crashes as soon as a new one has its data, and the two new ones go on. Then one of
+/// these loses its disk, and the other stops. The old server must not pass for the only voter.
+pub fn emptied_after_growth(seed: u64, bug: Option<Bug>) -> Outcome {
+    let options = Options {
+        bug,
+        ..growing(seed)
+    };
+    play(options, |world| {
+        let (old, whole, emptied) = (0, 1, 2);
+        let clients = std::mem::take(&mut world.clients);
+        let has_entered = |world: &World| {
+            let new = &world.ctx.history.ledger.servers[whole..];
+            new.iter().any(|it| it.current > 0 && it.durable > 0)
+        };
+        step_until(world, PATIENCE, has_entered);
+        stop(world, old);
+        // A new server that has promised nothing yet waits for the old one.
+        if step_until(world, PATIENCE, |world| leader(world).is_some()).is_none() {
+            restart(world, old);
+            return await_service(world, old);
+        }
+        world.clients = clients;
+        wake_clients(world);
+        world.run_for(Duration::from_secs(2));
+        end_with_lost_disk(world, [whole, emptied, old]);
+    })
+}
+
+/// Leaves only an emptied server and a lagging one, which must wait for the whole one. Then ends the run.
+fn end_with_lost_disk(world: &mut World, [whole, emptied, lagging]: [usize; 3]) {
+    stop(world, whole);
+    stop(world, emptied);
+    world.servers[emptied].empty_disk(&mut world.ctx);
+    for server in [emptied, lagging] {
+        restart(world, server);
+    }
+    world.run_for(Duration::from_secs(6));
+    if leader(world).is_some() && world.ctx.history.violations.is_empty() {
+        let what = "an empty server and a lagging one go on without the third".into();
+        return world.ctx.history.violate("P30", what);
+    }
+    world.end();
 }
 
 pub(super) fn wake_clients(world: &mut World) {

@@ -315,14 +315,15 @@ impl Election {
                 || self.is_lost(server)
                 || fresh(server).is_some_and(has_nothing)
         };
-        let missing = match voters.are_complete(&in_force, brings, is_empty) {
-            true => BTreeSet::new(),
-            false => in_force
-                .into_iter()
-                .filter(|server| voters.contains(*server) && !brings(*server) && !is_empty(*server))
-                .collect(),
+        let tell = |server| {
+            let past = self.pasts.get(&server).filter(|_| brings(server));
+            past?.origin.voters.as_ref()
         };
-        Some(missing)
+        let grown = voters.may_have_grown(&in_force, tell).then(all);
+        let both = grown.iter().chain([&voters]);
+        let incomplete = both.filter(|it| !it.are_complete(&in_force, brings, is_empty));
+        let asked = incomplete.flat_map(|it| it.servers().intersection(&in_force).copied());
+        Some(asked.filter(|it| !brings(*it) && !is_empty(*it)).collect())
     }
 
     /// Voters that this server has to hear before it can vote, as it may have lost something.

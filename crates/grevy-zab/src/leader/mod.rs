@@ -478,8 +478,9 @@ impl Leader {
             self.phase = Phase::Entering;
             self.deadline = now + common.agreement();
             // A history that others have not taken over yet still belongs to its last voters.
-            if common.voters.is_none() {
-                common.voters = common.voters_to_enter_with();
+            match &mut common.voters {
+                Some(voters) => voters.hand_over(&common.members.committed().quorum),
+                None => common.voters = common.voters_to_enter_with(),
             }
             common.save(Epochs {
                 accepted: common.ordered.accepted.max(self.epoch),

@@ -292,3 +292,32 @@ fn an_only_voter_saves_the_new_voters_before_it_logs_their_configuration() {
         [.., Output::SaveEpochs { .. }, Output::Append { .. }]
     ));
 }
+
+#[test]
+fn an_empty_server_waits_for_those_that_may_have_counted_on_it_since_a_growth() {
+    // Each case has the size, the voters that servers 2, 3 and 4 tell, and the awaited servers.
+    let cases: [(i64, &[&str], &[i64]); 8] = [
+        (3, &["2/1"], &[]),
+        (3, &["2/0"], &[3]),
+        (3, &["2:3/2"], &[3]),
+        // Server 1 replaces server 9.
+        (3, &["2:3:9/2"], &[3]),
+        (4, &["2:3:4/2"; 2], &[]),
+        (5, &["2:3:4/2"; 2], &[4, 5]),
+        (5, &["2:3/2"; 2], &[]),
+        (5, &["1:2:3:4:5/3", "2:3/2"], &[4, 5]),
+    ];
+    for (size, told, expected) in cases {
+        let mut peer = crate::testing::empty_among(size);
+        peer.common.run = 7;
+        peer.step_down(Time(0), "it starts");
+        for (from, voters) in (2..).zip(told) {
+            let mut vote = says(PeerState::Looking, from, at(1, 5));
+            let summary = format!("version=0\n#history data 1 5 7 {} 98 {voters}", vote.zxid.0);
+            (vote.round, vote.config) = (2, Some(summary.into()));
+            peer.handle_notification(Time(0), ServerId(from), &vote);
+        }
+        let awaited: Vec<i64> = peer.waits_for().iter().map(|it| it.0).collect();
+        assert_eq!(awaited, expected, "{size} {told:?}");
+    }
+}
