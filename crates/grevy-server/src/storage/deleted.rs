@@ -36,6 +36,8 @@ const ANEW: &str = "writing all data anew from memory. To delete old files, use 
 pub struct Needed {
     /// The log that is being written, by the zxid in its name.
     log: Option<Zxid>,
+    /// The logs before that one, each with its last transaction.
+    older: Vec<(Zxid, PathBuf)>,
     /// The last transaction that only a new snapshot can bring back.
     snapshot: Option<Zxid>,
     /// Whether a rewrite of the history has begun and not succeeded. The server itself may have deleted its snapshot then.
@@ -70,6 +72,7 @@ impl Lookout {
         if self.noted.replace(newest) != Some(newest) {
             let mut needed = shared.needed.lock();
             (needed.log, needed.is_rewriting) = (newest, false);
+            needed.older = files.log.complete().collect();
         }
     }
 
@@ -224,7 +227,8 @@ fn warn_of(dir: &Path) {
 /// The files that are missing for the next start.
 struct Lost {
     log: Option<PathBuf>,
-    snapshot: Option<PathBuf>,
+    /// The newest snapshot, or a complete log behind it.
+    older: Option<PathBuf>,
 }
 
 /// Like [`save`], for a server that ends. Does not wait longer than `patience` for a disk that hangs.
@@ -254,13 +258,16 @@ fn find_lost(shared: &Shared) -> Option<Lost> {
     let log = needed.log.map(names::log);
     let log = log.map(|name| shared.store.dirs().logs().join(name));
     let newest = shared.snapshots.outcome().newest;
+    let covered = newest.as_ref().map_or(Zxid::ZERO, |newest| newest.zxid);
+    let logs = needed.older.iter().filter(|(last, _)| *last > covered);
+    let mut older = logs
+        .map(|(_, path)| path.clone())
+        .chain(newest.map(|newest| newest.path));
     let lost = Lost {
         log: log.filter(|path| is_missing(disk, path)),
-        snapshot: newest
-            .map(|newest| newest.path)
-            .filter(|path| !needed.is_rewriting && is_missing(disk, path)),
+        older: older.find(|path| !needed.is_rewriting && is_missing(disk, path)),
     };
-    let is_whole = lost.log.is_none() && lost.snapshot.is_none() && needed.snapshot.is_none();
+    let is_whole = lost.log.is_none() && lost.older.is_none() && needed.snapshot.is_none();
     if let Some(dir) = elsewhere(&shared.store) {
         warn_of(&dir);
         return None;
@@ -277,7 +284,7 @@ fn write_lost(shared: &Shared, lost: &Lost) -> bool {
         // Another attempt cannot help. The next start judges what is left.
         return true;
     }
-    if let Some(path) = lost.log.as_ref().or(lost.snapshot.as_ref()) {
+    if let Some(path) = lost.log.as_ref().or(lost.older.as_ref()) {
         warn!("{} was deleted; {ANEW}", path.display());
     }
     match write_snapshot(shared, lost.log.is_some()) {

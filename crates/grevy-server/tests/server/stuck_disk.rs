@@ -7,6 +7,7 @@ use grevy_proto::ErrorCode;
 use grevy_server::config::{self, Arguments, OnDisk};
 use grevy_server::server::{Server, StartError};
 use grevy_server::storage::deleted;
+use grevy_server::storage::log_queue::LogItem;
 use grevy_storage::disk::{Lock, OpenMode};
 use grevy_storage::{Disk, DiskError, DiskOp, File, RealDisk};
 use std::fs;
@@ -293,6 +294,34 @@ fn deleted_data_is_written_as_soon_as_it_has_room() {
     let running = Running::new(start_again(&file));
     let mut client = Client::connect(running.address);
     assert_eq!(client.get("/acknowledged"), ErrorCode::Ok);
+    assert!(running.end());
+}
+
+#[test]
+fn an_older_log_that_is_deleted_after_a_failure_is_written_anew() {
+    let file = configure("server-failed-and-deleted");
+    let gate = Arc::new(Gate::default());
+    let server = start(&file, Gated(gate.clone())).expect("the server starts");
+    let storage = server.parts().storage.clone();
+    let running = Running::new(server);
+    let mut client = Client::connect(running.address);
+    client.create("/older", b"x", 0);
+    storage.log.push(LogItem::Roll);
+    client.create("/newer", b"x", 0);
+    gate.fill(|_| true);
+    let write = Client::set_frame("/newer", b"y");
+    client.stream.write_all(&write).expect("it is sent");
+    client.wait_for_end();
+    fs::remove_file(file.with_file_name("data/version-2/log.1")).expect("it is there");
+    gate.fill(|_| false);
+    running.end();
+    drop(storage);
+    let running = Running::new(start_again(&file));
+    let mut client = Client::connect(running.address);
+    assert_eq!(
+        ["/older", "/newer"].map(|it| client.get(it)),
+        [ErrorCode::Ok; 2]
+    );
     assert!(running.end());
 }
 

@@ -567,10 +567,15 @@ impl Log {
 
     /// The complete files with transactions behind `zxid`. Without `forceSync`, only the last one may be known.
     pub fn complete_behind(&self, zxid: Zxid) -> Vec<PathBuf> {
+        let behind = self.complete().filter(|(last, _)| *last > zxid);
+        behind.map(|(_, path)| path).collect()
+    }
+
+    /// The newest complete files, each with its last transaction.
+    pub fn complete(&self) -> impl Iterator<Item = (Zxid, PathBuf)> {
         let ends = self.mark.iter().flat_map(MarkFile::newest_ends);
-        let ends = ends.chain(&self.closed).filter(|end| end.zxid > zxid);
-        ends.map(|end| self.dir.join(names::log(end.file)))
-            .collect()
+        let ends = ends.chain(&self.closed);
+        ends.map(|end| (end.zxid, self.dir.join(names::log(end.file))))
     }
 
     /// The directory of the logs.
