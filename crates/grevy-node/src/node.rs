@@ -267,8 +267,13 @@ impl Node {
         let newest = membership(tree.config_znode());
         let version = newest.as_ref().map_or(-1, |newest| newest.version);
         let mut differs = members.keep_proposed_if_brought(version);
-        if peer.reconfig {
-            let before = membership(tree.config_znode_before());
+        let before = membership(tree.config_znode_before());
+        // The data may be a copy from other machines.
+        let is_own = before
+            .iter()
+            .chain(&newest)
+            .any(|it| members.shares_an_address(it));
+        if peer.reconfig && is_own {
             differs |= members.catch_up(before, newest);
         }
         let peer = Peer::with_past(peer, members, recovered, origin, written(tree), now.time);

@@ -15,6 +15,8 @@ use grevy_tree::{Backup, Comparison, Tree};
 
 /// Elections that an ensemble may have had between its last backup and its loss. Each began an epoch.
 const ELECTIONS: u32 = 1000;
+/// Highest epoch that a file may ask for. Epochs must not run out because of a damaged number.
+pub(crate) const LAST_CHOSEN_EPOCH: Epoch = Epoch(Epoch::MAX.0 / 2);
 
 /// The reason why a restore is refused. Nothing has changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -98,8 +100,7 @@ impl Node {
         if !self.decides_writes() || self.is_stopping() {
             return Err(RestoreError::NotLeading);
         }
-        // Epochs must not run out because of a damaged number.
-        if last < self.peer.next_zxid() || last.epoch() > Epoch(Epoch::MAX.0 / 2) {
+        if last < self.peer.next_zxid() || last.epoch() > LAST_CHOSEN_EPOCH {
             return Ok(());
         }
         let why = "a backup of a later epoch is to be restored";

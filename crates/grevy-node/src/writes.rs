@@ -6,6 +6,7 @@ use crate::forwarding::{Kind, Waiting};
 use crate::node::{Node, Queued, millis};
 use crate::output::{Output, Service};
 use crate::request::{Asker, Request};
+use crate::restoring::LAST_CHOSEN_EPOCH;
 use crate::time::Now;
 use alloc::boxed::Box;
 use alloc::string::{String, ToString};
@@ -14,7 +15,7 @@ use alloc::vec::Vec;
 use grevy_proto::election::MAX_MESSAGE;
 use grevy_proto::request::{PathOnly, Reconfig};
 use grevy_proto::txn::{Txn, TxnDigest, TxnHeader, encode_entry};
-use grevy_proto::{Decode, ErrorCode, OpCode, Reader, SessionId, Zxid};
+use grevy_proto::{Decode, Epoch, ErrorCode, OpCode, Reader, SessionId, Zxid};
 use grevy_tree::Tree;
 use grevy_tree::prepare::{Context, check_readable};
 use grevy_zab::{EnsembleMembers, MembershipError, Peer};
@@ -265,6 +266,12 @@ impl Node {
             Asker::Learner { .. } | Asker::Node => None,
         };
         match (prepared, header) {
+            (Ok(prepared), _) if needs_later_epoch(peer, &prepared.txn, zxid) => {
+                let why = "the configuration files are newer than the data, so a change needs a later epoch";
+                let Epoch(last) = Zxid(peer.members().committed().version).epoch();
+                peer.begin_epoch(now.time, Epoch(last + 1), why);
+                self.decide_later(asker, request);
+            }
             (Ok(prepared), Some(header)) => {
                 match prepared.txn {
                     Txn::CloseSession(_) => self.clock.start_closing(request.session),
@@ -391,7 +398,19 @@ fn reconfigured(
     if !next.quorum.is_quorum(|server| peer.is_in_sync(server)) {
         return Err(ErrorCode::NewConfigNoQuorum);
     }
+    // All servers would ignore a lower version.
+    if next.version <= committed.version {
+        return Err(ErrorCode::ReconfigInProgress);
+    }
     Ok(text.into_bytes().into())
+}
+
+/// Whether `txn` refuses a change of the members that a later epoch would allow. That happens after older data was put back.
+fn needs_later_epoch(peer: &Peer, txn: &Txn<'_>, zxid: Zxid) -> bool {
+    let version = || Zxid(peer.members().committed().version);
+    matches!(txn, Txn::Error(code) if *code == ErrorCode::ReconfigInProgress.wire())
+        && zxid <= version()
+        && version().epoch() < LAST_CHOSEN_EPOCH
 }
 
 /// Returns the configuration in a transaction, if it is a reconfiguration.

@@ -7,7 +7,7 @@ pub use grevy_proto::membership::{EnsembleMembers, MembershipError, Quorum};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use grevy_proto::{ServerId, Zxid};
-use reach::{Replace, has_unreachable, with_hosts_of};
+use reach::{Replace, has_unreachable, share_an_address, with_hosts_of};
 
 /// The committed membership, and a newer one while that is proposed and not committed. Everything
 /// that is counted needs a quorum of both (`SyncedLearnerTracker`).
@@ -162,6 +162,11 @@ impl Memberships {
         let adopted = before.is_some_and(|before| self.adopt(before));
         let proposed = self.propose(newest);
         adopted || proposed
+    }
+
+    /// Whether any server of `other` has the same address here.
+    pub fn shares_an_address(&self, other: &EnsembleMembers) -> bool {
+        self.both().any(|known| share_an_address(other, known))
     }
 
     /// Forgets a proposed membership whose transaction comes after `last`, where the history ends

@@ -20,7 +20,7 @@ use grevy_proto::{HostPort, ServerId};
 /// Settings of a server that is a member of an ensemble.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberSettings {
-    /// This server's number; it has a line in `membership`.
+    /// This server's number; it has a line in `membership`, or in `last_seen` while it is being added.
     pub my_id: ServerId,
     /// Its role, according to that line.
     pub role: Role,
@@ -102,8 +102,9 @@ impl MemberSettings {
         check_ids(reader, &membership, context.extended_types);
         let (init_limit, sync_limit) = (limits.init(reader), limits.sync(reader));
         let my_id = my_id(reader, context)?;
-        adopt_client_port(reader, &membership, my_id, clients);
-        let Some(mine) = membership.members.get(&my_id) else {
+        let naming = naming(my_id, &membership, found.last_seen.as_ref());
+        adopt_client_port(reader, naming, my_id, clients);
+        let Some(mine) = naming.members.get(&my_id) else {
             if is_whole {
                 complain_of_absence(reader, context.my_id_file, my_id, dynamic_file.as_deref());
             }
@@ -132,7 +133,8 @@ impl MemberSettings {
 
     /// The line of this server.
     pub fn mine(&self) -> Option<&Member> {
-        self.membership.members.get(&self.my_id)
+        let naming = naming(self.my_id, &self.membership, self.last_seen.as_ref());
+        naming.members.get(&self.my_id)
     }
 
     /// Whether this server's own line tells it to listen at every address (`0.0.0.0`).
@@ -140,6 +142,17 @@ impl MemberSettings {
         let mut addresses = self.mine().into_iter().flat_map(|mine| &mine.addresses);
         addresses.any(|address| Reach::of(&address.host) == Reach::Nowhere)
     }
+}
+
+/// Returns the list that should have the line of server `me`. The others may need a server that has only seen the proposal to add it.
+fn naming<'a>(
+    me: ServerId,
+    in_force: &'a EnsembleMembers,
+    proposed: Option<&'a EnsembleMembers>,
+) -> &'a EnsembleMembers {
+    let is_missing = !in_force.members.contains_key(&me);
+    let proposed = proposed.filter(|it| is_missing && it.version > in_force.version);
+    proposed.unwrap_or(in_force)
 }
 
 /// Whether several servers had to agree on the data. Without a readable note on that, only a leader's

@@ -75,8 +75,9 @@ pub(super) fn read(reader: &mut Reader<'_>, context: &Context<'_>) -> Found {
         }
     };
     Found {
+        // An operator has written lines without a version, perhaps because the proposed members are lost.
+        last_seen: read_last_seen(reader, context).filter(|_| membership.version != 0),
         membership,
-        last_seen: read_last_seen(reader, context),
         dynamic_file: Some(PathBuf::from(dynamic)),
     }
 }

@@ -43,7 +43,7 @@ pub fn static_text(text: &str, dynamic: &str, moved: Moved) -> String {
         ]
         .iter()
         .any(|prefix| key.starts_with(prefix))
-            || moved.client && key.starts_with("clientPort")
+            || moved.client && matches!(key, "clientPort" | "clientPortAddress")
             || moved.every_address && key == EVERYWHERE
     };
     let going: BTreeSet<usize> = entries
@@ -100,6 +100,16 @@ mod tests {
             with_version.contains("\nversion=2a\nweight.1=1\n"),
             "{with_version}"
         );
+    }
+
+    #[test]
+    fn the_backlog_stays_when_the_client_port_moves() {
+        let moved = Moved {
+            client: true,
+            ..Moved::default()
+        };
+        let text = static_text("clientPort=1\nclientPortListenBacklog=77\n", "d", moved);
+        assert_eq!(text, "clientPortListenBacklog=77\ndynamicConfigFile=d\n");
     }
 
     #[test]

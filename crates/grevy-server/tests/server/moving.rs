@@ -80,3 +80,18 @@ fn without_an_address_for_clients_none_are_served() {
     client.wait_for_end();
     server.wait_until(|| is_closed(server.address), "the port is closed");
 }
+
+#[test]
+fn a_change_takes_effect_although_the_files_are_newer_than_the_data() {
+    let [quorum, election, moved] = free();
+    let (q, e) = (quorum.port(), election.port());
+    let lines = format!("{LINES}server.1=127.0.0.1:{q}:{e}\nversion=400000002\n");
+    let server = TestServer::member("newer-files", &lines);
+    server.wait_until(|| server.parts.driver.not_serving().is_none(), "it leads");
+    let mut client = Client::connect(server.address);
+    assert_eq!(
+        client.reconfigure(&line(quorum, election, moved)),
+        ErrorCode::Ok
+    );
+    server.wait_until(|| is_open(moved), "it listens at the new port");
+}

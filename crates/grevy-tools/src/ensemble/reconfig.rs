@@ -92,7 +92,7 @@ fn failure(error: &Error) -> Failure {
         Some(ErrorCode::NewConfigNoQuorum) => (
             Exit::Refused,
             "too few of the new voters are up to date to form a quorum; start the new servers, \
-             wait until they serve clients, and try again; if the ensemble has Java servers, \
+             wait until they serve clients, and try again; if the ensemble has Java servers or observerMasterPort, \
              remove an observer before you add it as a participant",
         ),
         Some(ErrorCode::ReconfigInProgress) => (

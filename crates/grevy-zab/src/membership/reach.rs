@@ -77,3 +77,15 @@ pub fn has_unreachable(membership: &EnsembleMembers) -> bool {
     let mut members = membership.members.values();
     members.any(|member| reach(member) == Some(Reach::Nowhere))
 }
+
+/// Whether any server has the same address in both memberships.
+pub fn share_an_address(one: &EnsembleMembers, other: &EnsembleMembers) -> bool {
+    one.members.iter().any(|(server, member)| {
+        let mut theirs = other
+            .members
+            .get(server)
+            .into_iter()
+            .flat_map(|it| &it.addresses);
+        theirs.any(|it| Reach::of(&it.host) != Reach::Nowhere && member.addresses.contains(it))
+    })
+}

@@ -168,3 +168,14 @@ fn hosts_in_the_own_file_count_until_the_ensemble_is_changed() {
         assert!(text.contains("server.3=zoo3:"), "{text}");
     }
 }
+
+#[test]
+fn memberships_of_other_machines_share_no_address() {
+    let pair = Memberships::new(parse(KNOWN));
+    for (other, expected) in [
+        ("server.1=zoo1:2888:3888\nserver.2=x:2888:3888", true),
+        ("server.1=zoo1:1:2\nserver.2=0.0.0.0:2888:3888", false),
+    ] {
+        assert_eq!(pair.shares_an_address(&parse(other)), expected, "{other}");
+    }
+}

@@ -355,3 +355,29 @@ fn no_time_to_read_from_an_election_port_means_the_sync_limit() {
         assert_eq!(loaded.config.ensemble.election_read_timeout, expected);
     }
 }
+
+/// Loads server `id`, with servers 1 to 3 in the file `dynamic`, and a proposal that adds server 4.
+fn with_proposal(id: &str, dynamic: &str) -> Config {
+    let text = format!("dataDir=/data\ninitLimit=1\nsyncLimit=1\ndynamicConfigFile={dynamic}\n");
+    let servers = "server.1=a:1:2;3\nserver.2=b:1:2;3\nserver.3=c:1:2;3\n";
+    let next = format!("{servers}server.4=d:1:2;4\nversion=20");
+    let files = [
+        ("/data/myid", id),
+        (dynamic, servers),
+        ("zoo.cfg.dynamic.next", &next),
+    ];
+    load_with(&text, &files, &[]).expect("good").config
+}
+
+#[test]
+fn a_server_that_only_the_proposal_names_starts() {
+    let config = with_proposal("4", "/dyn.1f");
+    assert_eq!(config.clients.listen.map(|it| it.port), Some(4));
+    assert!(config.member.expect("a member").mine().is_some());
+}
+
+#[test]
+fn server_lines_without_a_version_void_a_proposal() {
+    let member = with_proposal("1", "/members").member.expect("a member");
+    assert_eq!(member.last_seen, None);
+}
