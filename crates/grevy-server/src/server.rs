@@ -125,8 +125,7 @@ impl Server {
                     recent: recovered.recent,
                     voter_status: recovered.voter_status,
                 };
-                let origin = files.epochs.origin().and_then(|origin| origin.parse().ok());
-                let origin = origin.unwrap_or_default();
+                let origin = crate::storage::origin::read(&files.epochs);
                 let (config, tree) = (node_config.clone(), &recovered.tree);
                 let (node, peers, orders) = ensemble.node(config, found, origin, tree, clock.now());
                 (node, Some(peers), Some(orders))
@@ -155,9 +154,9 @@ impl Server {
         log_thread::announce(&parts.config);
         let helpers = Helpers {
             snapshotter: Snapshotter::start_thread(parts.storage.clone())?,
-            // A server without a number may get any when it joins an ensemble, so it has nothing to
-            // note.
-            noted_origin: parts.config.my_id.is_none(),
+            // A server without a number may get any when it joins an ensemble, so it only corrects an earlier note.
+            noted_origin: parts.config.my_id.is_none()
+                && !crate::storage::origin::is_shared(&files.epochs),
             config_files: ensemble.as_mut().and_then(|ensemble| ensemble.files.take()),
         };
         let (log_thread, log_ended) = start_log_thread(&parts.storage, files, helpers)?;

@@ -14,6 +14,7 @@ mod real;
 pub use access::pass_on;
 pub use real::RealDisk;
 
+use grevy_proto::Zxid;
 use std::any::Any;
 use std::fmt;
 use std::io;
@@ -358,4 +359,27 @@ pub(crate) fn read_small(
     let read = file.read_at(&mut content, 0)?;
     content.truncate(read);
     Ok(Some(content))
+}
+
+/// Reads a note with one zxid, such as `0x2a`; `None` if there is no such file. Any other content counts as `damaged`.
+pub(crate) fn read_zxid(
+    disk: &dyn Disk,
+    path: &Path,
+    damaged: Zxid,
+) -> Result<Option<Zxid>, DiskError> {
+    const MAX_LEN: usize = 64;
+    Ok(read_small(disk, path, MAX_LEN)?.map(|content| {
+        let content = String::from_utf8_lossy(&content);
+        let hex = content.trim().strip_prefix("0x");
+        let zxid = hex.and_then(|hex| i64::from_str_radix(hex, 16).ok());
+        zxid.map_or(damaged, Zxid)
+    }))
+}
+
+/// Removes a file durably, if there is one.
+pub(crate) fn remove_file(disk: &dyn Disk, dir: &Path, name: &str) -> Result<(), DiskError> {
+    match disk.remove(&dir.join(name)) {
+        Err(error) if !error.is_not_found() => Err(error),
+        _ => disk.sync_dir(dir),
+    }
 }

@@ -6,7 +6,7 @@
 //! missing mark. A file without it shows that a Java server has set the epoch since.
 
 use crate::disk::{self, Disk, DiskError};
-use crate::incomplete;
+use crate::{departure, incomplete};
 use grevy_proto::{Epoch, Zxid};
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -58,6 +58,7 @@ pub struct Epochs {
     /// Files that say that nothing was ever promised.
     initialize: Vec<PathBuf>,
     origin: Option<String>,
+    departure: Option<Zxid>,
     /// The file that says that the history may lack something.
     incomplete: Option<PathBuf>,
 }
@@ -135,6 +136,7 @@ impl Epochs {
             marked,
             initialize: Vec::new(),
             origin: None,
+            departure: None,
             incomplete: None,
         }
     }
@@ -142,6 +144,21 @@ impl Epochs {
     /// Reads the origin of the history.
     pub(crate) fn read_origin(&mut self) -> Result<(), DiskError> {
         self.origin = read_origin(&*self.disk, &self.dir)?;
+        self.departure = departure::read(&*self.disk, &self.dir)?;
+        Ok(())
+    }
+
+    /// The last transaction that this server shared with an ensemble, before it ran alone.
+    pub fn departure(&self) -> Option<Zxid> {
+        self.departure
+    }
+
+    /// Makes the [`departure`](Self::departure) durable.
+    pub fn set_departure(&mut self, last: Option<Zxid>) -> Result<(), EpochError> {
+        if self.departure != last {
+            departure::write(&*self.disk, &self.dir, last)?;
+            self.departure = last;
+        }
         Ok(())
     }
 
@@ -256,6 +273,9 @@ impl Epochs {
         if self.is_incomplete() {
             self.mark_incomplete()?;
         }
+        if self.departure.is_some() {
+            departure::write(&*self.disk, &self.dir, self.departure)?;
+        }
         if let Some(origin) = self.origin.take() {
             let written = self.set_origin(&origin);
             self.origin = Some(origin);
@@ -308,10 +328,7 @@ pub fn read_origin(disk: &dyn Disk, dir: &Path) -> Result<Option<String>, DiskEr
 
 /// Forgets the origin of a history that is gone.
 pub(crate) fn remove_origin(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
-    match disk.remove(&dir.join(ORIGIN)) {
-        Err(error) if !error.is_not_found() => Err(error),
-        _ => disk.sync_dir(dir),
-    }
+    disk::remove_file(disk, dir, ORIGIN)
 }
 
 /// Reads an epoch; `None` if there is no such file.

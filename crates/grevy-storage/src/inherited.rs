@@ -10,18 +10,11 @@ use std::path::Path;
 
 const FILE: &str = "grevy.inherited";
 const TEMPORARY: &str = "grevy.inherited.new";
-const MAX_LEN: usize = 64;
 
 /// The last zxid of what another server wrote; `None` if Grevy began the directory `dir`.
 pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Zxid>, DiskError> {
-    let Some(content) = disk::read_small(disk, &dir.join(FILE), MAX_LEN)? else {
-        return Ok(None);
-    };
-    let content = String::from_utf8_lossy(&content);
-    let zxid = content.trim().strip_prefix("0x");
-    let zxid = zxid.and_then(|hex| i64::from_str_radix(hex, 16).ok());
     // Without a readable zxid, all of it may be another server's.
-    Ok(Some(Zxid(zxid.unwrap_or(i64::MAX))))
+    disk::read_zxid(disk, &dir.join(FILE), Zxid(i64::MAX))
 }
 
 /// Notes, durably, that another server wrote the history up to `last`.

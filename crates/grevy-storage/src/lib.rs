@@ -16,6 +16,7 @@ pub mod testing;
 mod waived;
 
 mod apart;
+mod departure;
 mod header;
 mod held;
 mod incomplete;

@@ -20,6 +20,8 @@ const PREFIX: &str = "#history ";
 const CLEARED: &str = "#cleared ";
 /// Beginning of another such line, if the process has served.
 const SERVED: &str = "#served ";
+/// Beginning of another such line, if the server has left an ensemble to run alone.
+const ALONE: &str = "#alone ";
 
 /// The voters that had to agree on a history, and how many of them were enough. A server that ran
 /// alone was its only voter.
@@ -28,15 +30,22 @@ pub struct Voters {
     servers: BTreeSet<ServerId>,
     /// The least number of them that could agree on something; 0 if other servers may have gone on without them.
     enough: usize,
+    /// See [`Origin::departure`].
+    departure: Option<Zxid>,
 }
 
 impl Voters {
+    fn new(servers: BTreeSet<ServerId>, enough: usize) -> Self {
+        Self {
+            servers,
+            enough,
+            departure: None,
+        }
+    }
+
     /// Creates the voters of a server that ran alone.
     pub fn alone(server: ServerId) -> Self {
-        Self {
-            servers: BTreeSet::from([server]),
-            enough: 1,
-        }
+        Self::new(BTreeSet::from([server]), 1)
     }
 
     /// Returns the voters of an ensemble.
@@ -48,7 +57,7 @@ impl Voters {
             .is_some_and(|next| next.quorum != *quorum);
         match changes {
             // Each voter of both configurations may be decisive.
-            true => Self { servers, enough: 1 },
+            true => Self::new(servers, 1),
             false => Self::from_quorum(quorum),
         }
     }
@@ -60,8 +69,7 @@ impl Voters {
             // Groups have no such number.
             Quorum::Hierarchical { .. } => 1,
         };
-        let servers = quorum.voters().clone();
-        Self { servers, enough }
+        Self::new(quorum.voters().clone(), enough)
     }
 
     /// The servers.
@@ -75,7 +83,7 @@ impl Voters {
     }
 
     /// Whether there is only one.
-    pub(crate) fn is_one(&self) -> bool {
+    pub fn is_one(&self) -> bool {
         self.servers.len() == 1
     }
 
@@ -87,6 +95,7 @@ impl Voters {
 
     /// Notes that the voters of `quorum` are about to get the history. New ones may be enough to go on by themselves.
     pub(crate) fn hand_over(&mut self, quorum: &Quorum) {
+        self.departure = None;
         if quorum.is_quorum(|server| !self.contains(server)) {
             self.enough = 0;
         }
@@ -212,6 +221,20 @@ impl Origin {
     /// The number of every history that a single server began. Copies of its files may begin
     /// several ensembles, so that a number of their own would set the same data apart.
     pub const BEGUN_ALONE: u64 = 1;
+
+    /// The last transaction that a server shared with an ensemble, before it ran alone. The origin's text leaves this out.
+    pub fn departure(&self) -> Option<Zxid> {
+        self.voters.as_ref()?.departure
+    }
+
+    /// Sets the [`departure`](Self::departure), if the history has only one voter.
+    #[must_use]
+    pub fn with_departure(mut self, last: Option<Zxid>) -> Self {
+        if let Some(voters) = self.voters.as_mut().filter(|it| it.is_one()) {
+            voters.departure = last;
+        }
+        self
+    }
 }
 
 /// `77 1:2:3/2`: history 77, on which two of the servers 1 to 3 had to agree. `77 1:2:3/2 3@99`: it
@@ -265,10 +288,8 @@ impl FromStr for Voters {
         let (servers, enough) = text.split_once('/').ok_or(NoVoters)?;
         let server = |id: &str| id.parse().map(ServerId).map_err(|_| NoVoters);
         let listed = servers.split(':').filter(|id| !id.is_empty());
-        Ok(Self {
-            servers: listed.map(server).collect::<Result<_, _>>()?,
-            enough: enough.parse().map_err(|_| NoVoters)?,
-        })
+        let servers = listed.map(server).collect::<Result<_, _>>()?;
+        Ok(Self::new(servers, enough.parse().map_err(|_| NoVoters)?))
     }
 }
 
@@ -407,6 +428,15 @@ impl Past {
         are_written && leaves_out || have_data && differ(self.origin.number, other.origin.number)
     }
 
+    /// Whether this is an ensemble's history that went on after the server with `other` had left to run alone.
+    /// That server lacks transactions, however high its zxids are.
+    pub fn went_on_without(&self, other: &Self) -> bool {
+        let Origin { number, voters, .. } = &self.origin;
+        let is_shared = voters.as_ref().map_or(*number != 0, |it| !it.is_one());
+        let departure = other.origin.departure();
+        self.holds == Holds::Data && is_shared && departure.is_some() && self.end > departure
+    }
+
     /// Whether this history has data behind the end of `blank`, into which no client has written. Up
     /// to there, the two may have different transactions with the same zxids.
     pub fn outgrows(&self, blank: &Self) -> bool {
@@ -426,6 +456,9 @@ impl Past {
         if self.served_in > Epoch(0) {
             line += &format!("\n{SERVED}{}", self.served_in.0);
         }
+        if let Some(Zxid(last)) = self.origin.departure() {
+            line += &format!("\n{ALONE}{last}");
+        }
         line
     }
 
@@ -438,6 +471,8 @@ impl Past {
         let cleared = lines.find_map(|line| line.strip_prefix(CLEARED)?.parse().ok());
         let mut lines = config.lines();
         let served = lines.find_map(|line| line.strip_prefix(SERVED)?.parse().ok());
+        let mut lines = config.lines();
+        let departure = lines.find_map(|line| line.strip_prefix(ALONE)?.parse().ok().map(Zxid));
         Some(Self {
             served_in: Epoch(served.unwrap_or_default()),
             holds: match Holds::parse(field()?)? {
@@ -449,7 +484,7 @@ impl Past {
             run: field()?.parse().ok()?,
             to: field()?.parse().ok()?,
             end: field()?.parse().ok().map(Zxid).filter(|end| *end != NO_END),
-            origin: field()?.parse().ok()?,
+            origin: field()?.parse::<Origin>().ok()?.with_departure(departure),
         })
     }
 

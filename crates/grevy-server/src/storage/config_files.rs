@@ -12,13 +12,17 @@
 use crate::config::rewrite::{Moved, dynamic_text, static_text};
 use crate::config::{MemberSettings, properties};
 use grevy_proto::ServerId;
-use grevy_proto::membership::EnsembleMembers;
+use grevy_proto::membership::{EnsembleMembers, Role};
 use grevy_storage::disk::{Disk, RealDisk, pass_on};
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use tracing::warn;
+use std::time::{Duration, Instant};
+use tracing::{info, warn};
+
+/// Time between two attempts to write a change. Each may keep the log waiting for some syncs, and `zoo.cfg` may be read-only for good.
+const RETRY: Duration = Duration::from_secs(60);
 
 /// The configuration files of a member.
 #[derive(Debug)]
@@ -32,6 +36,17 @@ pub struct ConfigFiles {
     committed: i64,
     /// The proposed version in the file; 0 if there is none.
     proposed: i64,
+    /// Whether only the operator's lines name this observer so far. It could not start from the ensemble's lines.
+    awaits_line: bool,
+    unwritten: Option<Unwritten>,
+}
+
+/// A change that could not be written.
+#[derive(Debug)]
+struct Unwritten {
+    committed: EnsembleMembers,
+    proposed: Option<EnsembleMembers>,
+    tried: Instant,
 }
 
 impl ConfigFiles {
@@ -43,6 +58,8 @@ impl ConfigFiles {
             listens_everywhere: member.listens_everywhere(),
             committed: member.membership.version,
             proposed: member.last_seen.as_ref().map_or(0, |seen| seen.version),
+            awaits_line: member.membership.version == 0 && member.role == Role::Observer,
+            unwritten: None,
         })
     }
 
@@ -53,27 +70,76 @@ impl ConfigFiles {
         }
     }
 
-    /// Writes the changes. After an error, the server goes on, as in ZooKeeper: the ensemble still
-    /// works, and the next change tries again.
+    /// Writes the changes. After an error, the server goes on, as in ZooKeeper, and tries again later.
     pub fn configured(&mut self, committed: &EnsembleMembers, proposed: Option<&EnsembleMembers>) {
-        if let Some(proposed) = proposed
-            && proposed.version != self.proposed
+        let mut both = proposed.into_iter().chain([committed]);
+        self.awaits_line &= !both.any(|it| it.members.contains_key(&self.me));
+        if self.awaits_line {
+            return;
+        }
+        let done = self.update(committed, proposed);
+        self.unwritten = done.is_err().then(|| Unwritten {
+            committed: committed.clone(),
+            proposed: proposed.cloned(),
+            tried: Instant::now(),
+        });
+        self.warn(done);
+    }
+
+    /// Repeats a failed change, unless the last attempt was recent.
+    pub(super) fn retry_if_due(&mut self) {
+        if self
+            .unwritten
+            .as_ref()
+            .is_some_and(|it| it.tried.elapsed() >= RETRY)
         {
-            let text = dynamic_text(proposed, true);
-            self.warn(write(&self.next(), text.as_bytes()));
-            self.proposed = proposed.version;
+            self.retry();
+        }
+    }
+
+    /// Repeats a failed change.
+    pub(super) fn retry(&mut self) {
+        let Some(mut change) = self.unwritten.take() else {
+            return;
+        };
+        if self
+            .update(&change.committed, change.proposed.as_ref())
+            .is_ok()
+        {
+            return info!(
+                "the configuration files beside {} are up to date again",
+                self.main.display()
+            );
+        }
+        change.tried = Instant::now();
+        self.unwritten = Some(change);
+    }
+
+    /// Does all steps that are left, even if one fails.
+    fn update(
+        &mut self,
+        committed: &EnsembleMembers,
+        proposed: Option<&EnsembleMembers>,
+    ) -> io::Result<()> {
+        let mut done = Ok(());
+        if let Some(proposed) = proposed.filter(|it| it.version != self.proposed) {
+            let written = write(&self.next(), dynamic_text(proposed, true).as_bytes());
+            done = written.map(|()| self.proposed = proposed.version);
         }
         if committed.version > self.committed {
-            self.warn(self.commit(committed));
-            self.committed = committed.version;
+            done = done.and(
+                self.commit(committed)
+                    .map(|()| self.committed = committed.version),
+            );
         }
         if proposed.is_none() {
             self.proposed = 0;
             match fs::remove_file(self.next()) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                removed => self.warn(removed),
+                removed => done = done.and(removed),
             }
         }
+        done
     }
 
     fn copy_main(&self) -> io::Result<()> {
@@ -123,7 +189,7 @@ impl ConfigFiles {
         if let Err(error) = done {
             warn!(
                 "cannot update the configuration files beside {}: {error}; after a restart, this \
-                 server may not find its ensemble",
+                 server may not find its ensemble. Make them writable; the server tries again each minute",
                 self.main.display()
             );
         }
@@ -171,19 +237,58 @@ mod tests {
         membership.with_version(version)
     }
 
-    #[test]
-    fn settings_stay_as_secret_as_they_were() {
-        let dir = std::env::temp_dir().join(format!("grevy-config-secret-{}", std::process::id()));
-        fs::create_dir_all(&dir).unwrap();
-        let main = dir.join("zoo.cfg");
-        fs::write(&main, "ssl.keyStore.password=x\nserver.1=h1:1:2;2181\n").unwrap();
-        let mut files = ConfigFiles {
-            main: main.clone(),
+    fn files_at(main: &Path) -> ConfigFiles {
+        ConfigFiles {
+            main: main.to_owned(),
             me: ServerId(1),
             listens_everywhere: false,
             committed: 0,
             proposed: 0,
-        };
+            awaits_line: false,
+            unwritten: None,
+        }
+    }
+
+    /// Makes a directory with an empty `zoo.cfg`, and returns both.
+    fn prepare(name: &str) -> (PathBuf, PathBuf) {
+        let dir = std::env::temp_dir().join(format!("grevy-config-{name}-{}", std::process::id()));
+        fs::create_dir_all(&dir).unwrap();
+        let main = dir.join("zoo.cfg");
+        fs::write(&main, "").unwrap();
+        (dir, main)
+    }
+
+    #[test]
+    fn a_failed_change_is_written_after_the_repair() {
+        let (dir, main) = prepare("retry");
+        let mut files = files_at(&main);
+        fs::create_dir(dir.join("zoo.cfg.tmp")).unwrap();
+        files.configured(&membership(7, 2), None);
+        files.retry();
+        assert_eq!(fs::read_to_string(&main).unwrap(), "");
+        fs::remove_dir(dir.join("zoo.cfg.tmp")).unwrap();
+        files.retry();
+        assert!(fs::read_to_string(&main).unwrap().ends_with("dynamic.7\n"));
+        fs::remove_dir_all(dir).unwrap();
+    }
+
+    #[test]
+    fn a_new_observer_keeps_its_lines_until_it_is_proposed() {
+        let (dir, main) = prepare("joiner");
+        let mut files = files_at(&main);
+        (files.me, files.awaits_line) = (ServerId(3), true);
+        files.configured(&membership(7, 2), None);
+        assert_eq!(fs::read_to_string(&main).unwrap(), "");
+        files.configured(&membership(7, 2), Some(&membership(8, 3)));
+        assert!(fs::read_to_string(&main).unwrap().ends_with("dynamic.7\n"));
+        fs::remove_dir_all(dir).unwrap();
+    }
+
+    #[test]
+    fn settings_stay_as_secret_as_they_were() {
+        let (dir, main) = prepare("secret");
+        fs::write(&main, "ssl.keyStore.password=x\nserver.1=h1:1:2;2181\n").unwrap();
+        let mut files = files_at(&main);
         for (version, mode) in [(1, 0o600), (2, 0o640), (3, 0o644)] {
             fs::set_permissions(&main, fs::Permissions::from_mode(mode)).unwrap();
             files.copy_main().unwrap();
@@ -203,19 +308,11 @@ mod tests {
 
     #[test]
     fn from_proposed_to_committed() {
-        let dir = std::env::temp_dir().join(format!("grevy-config-files-{}", std::process::id()));
-        fs::create_dir_all(&dir).unwrap();
-        let main = dir.join("zoo.cfg");
+        let (dir, main) = prepare("files");
         let before = "# mine\ntickTime=500\nclientPort=2181\nserver.1=h1:1:2\n";
         fs::write(&main, before).unwrap();
         let read = |name: &str| fs::read_to_string(dir.join(name)).ok();
-        let mut files = ConfigFiles {
-            main,
-            me: ServerId(1),
-            listens_everywhere: false,
-            committed: 0,
-            proposed: 0,
-        };
+        let mut files = files_at(&main);
         let old = membership(0, 1);
         files.configured(&old, Some(&membership(0x1_0000_0007, 2)));
         assert_eq!(read("zoo.cfg").as_deref(), Some(before));

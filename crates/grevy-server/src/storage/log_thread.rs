@@ -12,6 +12,7 @@ use crate::storage::deleted::{self, Lookout};
 use crate::storage::log_queue::{LogItem, Vigil};
 use crate::storage::looking_back;
 use crate::storage::next_log;
+use crate::storage::origin;
 use crate::storage::purging;
 use crate::storage::recovery::Files;
 use crate::storage::shared::Shared;
@@ -160,6 +161,9 @@ pub fn run(shared: &Arc<Shared>, mut files: Files, helpers: &mut Helpers) -> boo
         }
         lookout.look(shared, &mut files);
         next_log::tend(&mut files.log);
+        if let Some(files) = &mut helpers.config_files {
+            files.retry_if_due();
+        }
         if is_idle {
             continue;
         }
@@ -176,6 +180,9 @@ pub fn run(shared: &Arc<Shared>, mut files: Files, helpers: &mut Helpers) -> boo
             }
             Ok((mut kept, Next::Stop)) => {
                 lookout.end(shared, &mut kept);
+                if let Some(files) = &mut helpers.config_files {
+                    files.retry();
+                }
                 return match close(kept) {
                     Ok(()) => true,
                     Err(error) => {
@@ -315,15 +322,19 @@ fn append(
     zxid: Zxid,
     entry: &[u8],
 ) -> Result<(), Failure> {
+    // From now on, this server has data that no ensemble agreed on.
+    if shared.is_alone() && !helpers.noted_origin {
+        origin::save_alone(
+            &mut files.epochs,
+            shared.node.origin(),
+            files.log.last_zxid(),
+        )?;
+        helpers.noted_origin = true;
+    }
     // A server that runs alone begins an epoch when the counter of the last one is used up. The
     // epoch files must say so before the log has an entry of it.
     if shared.is_alone() && zxid.epoch() > files.epochs.current() {
         save_epochs(&mut files.epochs, zxid.epoch(), zxid.epoch())?;
-    }
-    // From now on, this server has data that no ensemble agreed on.
-    if shared.is_alone() && !helpers.noted_origin {
-        save_origin(shared, &mut files.epochs)?;
-        helpers.noted_origin = true;
     }
     files.log.append(zxid, entry)?;
     *unsynced = Some(Unsynced {
@@ -339,7 +350,7 @@ fn append(
 
 /// Saves which history this is and who must agree on it, before the epoch in which they do.
 fn save_origin(shared: &Shared, epochs: &mut Epochs) -> Result<(), EpochError> {
-    epochs.set_origin(&shared.node.origin().to_string())
+    origin::save(epochs, &shared.node.origin())
 }
 
 /// Saves the promise to a leader (`accepted`) before the epoch of its history (`current`).

@@ -11,6 +11,7 @@ pub mod log_thread;
 pub mod looking_back;
 pub mod next_log;
 pub mod options;
+pub(crate) mod origin;
 pub mod purging;
 pub mod recovery;
 pub mod replaced;

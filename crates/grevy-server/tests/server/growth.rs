@@ -159,6 +159,62 @@ fn changes_made_alone_are_kept_though_the_others_have_older_data() {
     }
 }
 
+/// Lets server 1 write more by itself than its ensemble has, over two starts.
+fn write_alone(ensemble: &mut Ensemble) {
+    for path in ["/kept", "/more"] {
+        ensemble.start_alone(1);
+        let mut client = ensemble.client(1);
+        client.create(path, b"by one", 0);
+        (0..10).for_each(|n| client.create(&format!("{path}/{n}"), b"", 0));
+        ensemble.stop(1);
+    }
+}
+
+/// Starts an ensemble with data, in which server 1 follows.
+fn with_follower(name: &str) -> Ensemble {
+    let mut ensemble = Ensemble::prepare(name, "");
+    (2..=3).for_each(|id| ensemble.start(id));
+    ensemble.wait(2);
+    ensemble.client(2).create("/old", b"", 0);
+    ensemble.start(1);
+    ensemble.wait(1);
+    ensemble.compare(1, 2);
+    ensemble
+}
+
+#[test]
+fn a_member_that_ran_alone_is_not_elected_by_those_that_went_on() {
+    let mut ensemble = with_follower("alone-by-mistake");
+    ensemble.stop(1);
+    ensemble.client(2).create("/other", b"by two", 0);
+    (2..=3).for_each(|id| ensemble.stop(id));
+    write_alone(&mut ensemble);
+    (1..=2).for_each(|id| ensemble.start(id));
+    let has_heard = |node: &grevy_node::Node| {
+        node.peer().history_reports()[0].known != grevy_zab::Known::Unknown
+    };
+    let two = ensemble.get(2);
+    two.wait_until(|| two.parts.driver.look_at_node(has_heard), "the two meet");
+    ensemble.start(3);
+    ensemble.wait(2);
+    assert!(data(&ensemble, 2, "/other").is_some() && data(&ensemble, 2, "/more").is_none());
+    let one = ensemble.get(1);
+    let keeps_out = || one.word(b"srvr").contains("its ensemble has other data");
+    one.wait_until(keeps_out, "it keeps out");
+}
+
+#[test]
+fn a_member_that_ran_alone_is_elected_by_those_that_were_stopped() {
+    let mut ensemble = with_follower("alone-on-purpose");
+    (1..=3).for_each(|id| ensemble.stop(id));
+    write_alone(&mut ensemble);
+    (1..=2).for_each(|id| ensemble.start(id));
+    ensemble.wait(2);
+    ensemble.start(3);
+    assert_kept(&ensemble);
+    assert!(!ensemble.data(1).join("grevy.alone").exists());
+}
+
 /// Server 1 has `/kept` and does not run; the others have lost that and begun anew.
 fn emptied(name: &str) -> Ensemble {
     let mut ensemble = Ensemble::new(name, "");

@@ -95,7 +95,10 @@ impl Election {
         let both = self.past.as_ref().zip(self.past_of(server));
         both.is_some_and(|(own, past)| {
             let is_strange = || past.is_written() && self.has_newer(own, past);
-            own.excludes(self.candidate.id, past, server) || is_strange()
+            // An emptied server may have acknowledged what another one has.
+            let others = self.pasts.values().filter(|_| own.holds == Holds::Nothing);
+            let has_left = others.chain([own]).any(|it| it.went_on_without(past));
+            own.excludes(self.candidate.id, past, server) || is_strange() || has_left
         })
     }
 

@@ -124,7 +124,7 @@ impl Learner {
         if !common.has_nothing() || zxid <= Zxid::ZERO {
             return;
         }
-        let told = told.and_then(|past| past.origin.voters.clone());
+        let told = told.and_then(|past| past.origin.clone().with_departure(None).voters);
         let voters = told.unwrap_or_else(|| Voters::of(&common.members));
         common.voters = Some(match self.emptied {
             true => voters,

@@ -340,6 +340,7 @@ impl Peer {
         let own = self.past();
         let common = &mut self.common;
         let before = common.pasts.remove(&from);
+        let is_first = before.is_none();
         let past = Past::heard(from, message, before);
         match past.as_ref().is_none_or(|past| past.run == 0) && common.is_voter(from) {
             true => common.java_voters.insert(from),
@@ -348,6 +349,13 @@ impl Peer {
         let Some(past) = past else {
             return;
         };
+        if is_first && own.went_on_without(&past) {
+            common.warn(format!(
+                "server {0} has run alone while this ensemble went on, so this server does not vote for it. If there \
+                 is no leader, start the other servers, or move version-2 out of the dataDir and dataLogDir of server {0}",
+                from.0
+            ));
+        }
         let accepted = i64::from(common.epochs.accepted.0);
         let is_strange = past.outdoes(common.me, &own)
             || (past.is_written() && past.epoch > accepted)
