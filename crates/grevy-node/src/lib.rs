@@ -22,6 +22,7 @@ mod turns;
 pub mod watches;
 
 mod apply;
+mod cut_off;
 mod digest_check;
 pub mod digest_log;
 mod due;

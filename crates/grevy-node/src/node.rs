@@ -20,6 +20,7 @@
 
 use crate::config::NodeConfig;
 use crate::connection::ClientId;
+use crate::cut_off::Silence;
 use crate::digest_log::DigestLog;
 use crate::effort;
 use crate::events::Pool;
@@ -165,6 +166,7 @@ pub struct Node {
     pub(crate) reported: Time,
     /// The time from which on this learner reports without waiting for a ping.
     pub(crate) ping_overdue: Time,
+    pub(crate) silence: Option<Silence>,
     /// The signs in such reports that the next answer repeats.
     pub(crate) reported_unasked: BTreeMap<SessionId, Sign>,
     pub(crate) unanswered: Option<Unanswered>,
@@ -318,6 +320,7 @@ impl Node {
             revalidations: Revalidations::default(),
             reported: now.time,
             ping_overdue: now.time,
+            silence: None,
             reported_unasked: BTreeMap::new(),
             unanswered: None,
             plain_leader: PlainLeader::Unasked,
@@ -495,6 +498,7 @@ impl Node {
             self.local.clock.next_deadline().filter(|_| serves),
             (self.service == Service::Paused).then(|| self.paused_since + self.patience()),
             self.pace.next_beat(),
+            self.silence_due(),
             self.unanswered.as_ref().map(Unanswered::due),
             self.turns.due(),
             self.java_requests_due(),

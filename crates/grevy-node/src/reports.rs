@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 use grevy_proto::quorum::{ECHO, Packet, UNASKED};
 use grevy_proto::{SessionId, Zxid};
-use grevy_zab::{LinkId, Part};
+use grevy_zab::LinkId;
 use search::Search;
 
 /// Least time between two searches for the sessions that a learner has heard, for each session. A search takes a tenth of it.
@@ -51,9 +51,7 @@ impl Node {
     pub(crate) fn ask_plain_leader(&mut self, link: LinkId) {
         if self.plain_leader == PlainLeader::Unasked
             && !self.peer.confirms_syncs()
-            && let Part::Following { leader, .. } | Part::Observing { leader, .. } =
-                *self.peer.part()
-            && self.peer.master() == Some(leader)
+            && self.peer.direct_leader().is_some()
         {
             self.plain_leader = PlainLeader::Unknown;
             let (session, timeout) = (ECHO, 0);
@@ -149,7 +147,13 @@ impl Node {
 
     /// Starts the wait for the leader's next ping.
     pub(crate) fn expect_ping(&mut self, now: Time) {
-        self.ping_overdue = now + self.peer.ping_interval() * 3 / 2;
+        self.ping_overdue = now + self.ping_patience();
+        self.silence = None;
+    }
+
+    /// The time after a report from which on the next ping is overdue.
+    pub(crate) fn ping_patience(&self) -> Duration {
+        self.peer.ping_interval() * 3 / 2
     }
 
     /// Begins a search. Each sync may cause a ping, so a learner that has just looked

@@ -399,6 +399,7 @@ impl Node {
         self.search_on(now, clients);
         self.advance_java_requests(now, tree);
         self.keep_pace(now);
+        self.look_at_silence(now.time, clients);
         self.wait_for_watchers(now, clients);
         if self.service == Service::Paused && now.time >= self.paused_since + self.patience() {
             self.close_service();

@@ -8,8 +8,8 @@ use grevy_sim::scenes::{
     emptied_and_down, emptied_beside_strange_data, frozen_before_newleader, full_together,
     heir_that_stands_still, held_lock, interrupted_elections, java_learners, lagging,
     lagging_and_damaged, leader_cut_off, leader_removed, lost_for_good, one_becomes_three,
-    passing_data, restored_and_down, restored_while_running, rolling_restart, turmoil, two_emptied,
-    unknown_epoch, unreachable_heir, vote_given_back, with_other_data,
+    passing_data, restored_and_down, restored_while_running, rolling_restart, stranded_clients,
+    turmoil, two_emptied, unknown_epoch, unreachable_heir, vote_given_back, with_other_data,
 };
 use std::time::Duration;
 
@@ -519,4 +519,20 @@ fn a_dead_session_that_an_old_report_renews_is_seen() {
     let bug = Some(Bug::ForgetsAges);
     let mut found = (1..=20).flat_map(|seed| dying_clients(seed, Trouble::Absent, bug).violations);
     assert_eq!(found.next().map(|it| it.property), Some("L3"));
+}
+
+#[test]
+fn sessions_outlive_a_follower_that_is_cut_off() {
+    for seed in 1..=2 * SEEDS {
+        let outcome = stranded_clients(seed, false);
+        assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+    }
+}
+
+#[test]
+fn sessions_at_observers_outlive_a_frozen_follower() {
+    for seed in 1..=2 * SEEDS {
+        let outcome = stranded_clients(seed, true);
+        assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+    }
 }

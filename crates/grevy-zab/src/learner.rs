@@ -22,6 +22,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::time::Duration;
 use grevy_proto::quorum::Packet;
 use grevy_proto::{Epoch, ServerId, Zxid};
 
@@ -237,6 +238,17 @@ impl Learner {
             false => common.timing.init,
         };
         if let Some(link) = self.link {
+            common.output(Output::LinkTimeout { link, timeout });
+        }
+    }
+
+    /// Gives a follower that serves this observer three pings. Reports must take another way before the leader ends sessions.
+    fn limit_silence_of_master(&self, common: &mut Common) {
+        const LEAST: Duration = Duration::from_secs(1);
+        if let (Some(link), Some(_)) = (self.link, self.master) {
+            let timeout = (common.ping_interval() * 3)
+                .max(LEAST)
+                .min(common.silence());
             common.output(Output::LinkTimeout { link, timeout });
         }
     }

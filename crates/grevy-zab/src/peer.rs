@@ -110,6 +110,8 @@ pub struct Peer {
     relay: Option<Leader>,
     /// Followers that an observer will try next, then the leader itself (`None`).
     masters: Vec<Option<ServerId>>,
+    /// The server through which this one has last served.
+    lost_master: Option<ServerId>,
     /// The round of the last election.
     round: i64,
     /// The vote that this server tells others while it does not look for a leader.
@@ -288,6 +290,7 @@ impl Peer {
             role: Role::Draining { until: Time(0) },
             relay: None,
             masters: Vec::new(),
+            lost_master: None,
             round: 0,
             vote: Vote {
                 leader: config.id,
@@ -320,7 +323,12 @@ impl Peer {
 impl Peer {
     /// Does everything that is due.
     pub fn handle_timeout(&mut self, now: Time) {
+        let passes_over = self.passes_over_at().is_some_and(|at| at <= now);
         let result = match &mut self.role {
+            Role::Learning(learner) if passes_over => Err(RoleEnded(format!(
+                "follower {} does not answer",
+                learner.dials().0
+            ))),
             Role::Looking(election) => {
                 election.handle_timeout(now);
                 self.wait_no_longer(now)
@@ -409,6 +417,10 @@ impl Peer {
         }
         self.end_relay(&why);
         let has_served = self.leads() || self.leader_link().is_some();
+        if has_served {
+            self.masters.clear();
+            self.lost_master = self.master();
+        }
         let has_tried = matches!(self.role, Role::Leading(_) | Role::Learning(_));
         if has_tried && !has_served && now - self.found_at >= self.common.agreement() {
             self.common.overdue += 1;

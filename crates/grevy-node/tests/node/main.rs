@@ -4,6 +4,7 @@ mod audit;
 mod auth;
 mod cluster;
 mod confirmed;
+mod cut_off;
 mod dialect;
 mod dialect_of_ensembles;
 mod digest;

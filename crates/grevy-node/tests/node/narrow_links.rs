@@ -105,7 +105,9 @@ fn sessions_wait_for_the_report_of_a_follower_that_only_acknowledges() {
 #[test]
 fn sessions_wait_for_the_report_of_an_observer_whose_writes_still_arrive() {
     let (mut cluster, [leader, ..]) = started(|_| {});
-    let [(writer, _), (_, idle)] = [(); 2].map(|()| open_short(&mut cluster, OBSERVER));
+    // With a short timeout, the writer would be sent to another server.
+    let writer = crate::turns::open(&mut cluster, OBSERVER);
+    let (_, idle) = open_short(&mut cluster, OBSERVER);
     cluster.behind.insert(OBSERVER);
     for _ in 0..10 {
         cluster.create(OBSERVER, writer, "/a");

@@ -269,3 +269,32 @@ fn a_follower_that_rejoins_remembers_the_session_that_has_left_its_observer() {
     cluster.finish_all();
     assert!(!cluster.exists(master, "/late"));
 }
+
+#[test]
+fn an_observer_soon_passes_over_a_frozen_voter() {
+    for seed in 1..8 {
+        let mut cluster = started(3, 1, seed);
+        cluster.kill(3);
+        cluster.behind.insert((cluster.leader().unwrap() + 1) % 3);
+        cluster.start(3);
+        cluster.run_within("its service", TICK, |c| c.serves(3));
+    }
+}
+
+#[test]
+fn observers_stay_at_followers_over_many_elections() {
+    let mut cluster = started(3, 3, 1);
+    for _ in 0..6 {
+        let old = cluster.leader().unwrap();
+        cluster.kill(old);
+        cluster.run_for(2 * TICK);
+        cluster.start(old);
+        cluster.all_serve(SECONDS);
+        assert!(
+            cluster
+                .linked(cluster.leader().unwrap())
+                .iter()
+                .all(|at| *at < 3)
+        );
+    }
+}

@@ -132,7 +132,10 @@ fn state_and_why(peer: &Peer) -> (&'static str, String) {
             ("", why)
         }
         (phase, leader) => {
-            let why = format!("it joins {}, its leader ({phase})", names(leader.as_ref()));
+            let mut why = format!("it joins {}, its leader ({phase})", names(leader.as_ref()));
+            if let Some(ServerId(master)) = peer.master().filter(|it| Some(*it) != leader) {
+                why += &format!(", through server {master}");
+            }
             ("", why)
         }
     }

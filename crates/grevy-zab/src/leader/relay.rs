@@ -23,6 +23,13 @@ impl Leader {
         }
     }
 
+    /// Ends the connections of all observers.
+    pub fn dismiss_all(&mut self, common: &mut Common, why: &str) {
+        while let Some(link) = self.links.keys().next().copied() {
+            self.hang_up(common, link, why);
+        }
+    }
+
     /// Tells observers which transactions after `before` have become committed. `activated`: the
     /// one that put a configuration in force, and the leader in that.
     pub fn relay_commits(

@@ -232,6 +232,7 @@ impl Learner {
 
     pub(super) fn serve(&mut self, common: &mut Common) {
         self.phase = Phase::Serving;
+        self.limit_silence_of_master(common);
         common.served_in = self.epoch;
         common.distrusted = false;
         common.fuzzy_until = common

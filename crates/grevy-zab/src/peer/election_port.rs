@@ -6,6 +6,7 @@ use crate::learner::LearnerKind;
 use crate::output::Output;
 use crate::time::Time;
 use alloc::format;
+use alloc::vec::Vec;
 use grevy_proto::ServerId;
 use grevy_proto::election::{Notification, PeerState};
 
@@ -81,6 +82,31 @@ impl Peer {
             _ => {}
         }
         self.advance(now);
+    }
+
+    /// The connected servers that have shown themselves as Grevy servers.
+    pub fn grevy_neighbours(&self) -> impl Iterator<Item = ServerId> {
+        let pasts = self.common.pasts.iter();
+        pasts.filter_map(|(server, past)| (past.run != 0).then_some(*server))
+    }
+
+    /// The servers without a connection on the election port, if the leader is one of them. A frozen leader stays connected.
+    pub fn lost_with_leader(&self) -> impl Iterator<Item = ServerId> {
+        let connected = &self.common.connected;
+        let is_lost = connected.get(&self.vote.leader) == Some(&false);
+        connected
+            .iter()
+            .filter_map(move |(server, is_up)| (is_lost && !is_up).then_some(*server))
+    }
+
+    /// Repeats this follower's vote to the other learners, as a sign that its leader is silent.
+    pub fn tell_of_silence(&mut self) {
+        if self.state() == PeerState::Following {
+            let others = self.grevy_neighbours().filter(|it| *it != self.vote.leader);
+            for server in others.collect::<Vec<_>>() {
+                self.notify(server, PeerState::Following, self.vote);
+            }
+        }
     }
 
     fn answer(&mut self, from: ServerId, message: &Notification) {

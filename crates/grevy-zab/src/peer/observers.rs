@@ -35,6 +35,13 @@ impl Peer {
         }
     }
 
+    /// Ends the connections of all observers that this follower serves.
+    pub fn dismiss_observers(&mut self, why: &str) {
+        if let Some(relay) = &mut self.relay {
+            relay.dismiss_all(&mut self.common, why);
+        }
+    }
+
     /// Handles a new connection to this server's port for observers.
     pub fn observer_accepted(&mut self, now: Time, link: LinkId) {
         let may_follow = !matches!(self.role, Role::Leading(_) | Role::Retired)
@@ -90,18 +97,32 @@ impl Peer {
     }
 
     /// Returns the next follower for an observer to try, in random order; `None`: the leader
-    /// itself, after all of them. Source: `QuorumPeer.findLearnerMaster`.
+    /// itself, after all of them. The server that was lost last is the last follower. Source: `QuorumPeer.findLearnerMaster`.
     pub(super) fn next_master(&mut self, leader: ServerId) -> Option<ServerId> {
+        // A follower may have been elected since the list was made.
+        self.masters.retain(|master| *master != Some(leader));
         if self.masters.is_empty() {
             let voters = self.common.members.committed().quorum.voters();
             let mut left: Vec<_> = voters.iter().copied().filter(|v| *v != leader).collect();
             self.masters.push(None);
+            let lost = left.extract_if(.., |it| Some(*it) == self.lost_master);
+            self.masters.extend(lost.map(Some));
             while !left.is_empty() {
                 let at = self.common.below(left.len());
                 self.masters.push(Some(left.swap_remove(at)));
             }
         }
-        // A follower that has been elected since is reached on its quorum port.
-        self.masters.pop()?.filter(|master| *master != leader)
+        self.masters.pop()?
+    }
+
+    /// When this observer passes over a follower that has answered on neither port. Clients wait here for only two ticks.
+    pub(super) fn passes_over_at(&self) -> Option<Time> {
+        let Role::Learning(learner) = &self.role else {
+            return None;
+        };
+        let master = learner.dials();
+        let waits = learner.is_unanswered() || learner.waits_for(master);
+        let is_silent = master != learner.leader && self.common.silent_voters.contains(&master);
+        (waits && is_silent).then(|| self.found_at + self.common.timing.tick / 4)
     }
 }

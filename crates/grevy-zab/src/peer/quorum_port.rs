@@ -202,7 +202,13 @@ impl Peer {
                     self.look_without(now, server, text);
                 } else if !learner.plan_redial(&mut self.common, now, self.found_at) {
                     self.unreachable = Unreachable::default();
-                    self.look(now, "the connection to the leader ended".into());
+                    let why = match learner.dials() {
+                        server if server == learner.leader => {
+                            "the connection to the leader ended".into()
+                        }
+                        ServerId(master) => format!("the connection to follower {master} ended"),
+                    };
+                    self.look(now, why);
                 }
             }
             _ => {
@@ -240,6 +246,11 @@ impl Peer {
     /// The time between two pings of a leader that has this server's settings.
     pub fn ping_interval(&self) -> Duration {
         self.common.ping_interval()
+    }
+
+    /// The silence after which a server with these settings gives up another one.
+    pub fn longest_silence(&self) -> Duration {
+        self.common.silence()
     }
 
     /// Answers a ping of the leader's.

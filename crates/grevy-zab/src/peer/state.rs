@@ -72,6 +72,14 @@ impl Peer {
         }
     }
 
+    /// The leader that this server follows or observes, unless a follower stands between them.
+    pub fn direct_leader(&self) -> Option<ServerId> {
+        match &self.role {
+            Role::Learning(it) if it.serves() && it.dials() == it.leader => Some(it.leader),
+            _ => None,
+        }
+    }
+
     /// The connection to the leader that this server follows or observes.
     pub fn leader_link(&self) -> Option<LinkId> {
         match &self.role {
@@ -161,7 +169,10 @@ impl Peer {
             Role::Draining { until, .. } if self.common.is_settled() => Some(*until),
             Role::Learning(learner) => match &self.relay {
                 Some(relay) => relay.next_timeout(),
-                None => learner.redials_at().or(learner.gives_up_at(&self.common)),
+                None => learner
+                    .redials_at()
+                    .or(learner.gives_up_at(&self.common))
+                    .or(self.passes_over_at()),
             },
             Role::Draining { .. } | Role::Retired => None,
             Role::Looking(election) => {

@@ -1,0 +1,125 @@
+//! A learner that is cut off from its leader sends its clients away before their sessions end.
+//!
+//! Such a learner still answers pings, so its clients see no reason to move. But a silent leader may also be frozen. Then no
+//! session ends, and clients are best off where they are. Followers therefore tell the other servers while they miss their
+//! leader. A learner counts as cut off if those that tell nothing are a quorum together with the leader.
+
+use crate::clients::Clients;
+use crate::connection::CloseReason;
+use crate::node::Node;
+use crate::output::Service;
+use crate::time::Time;
+use alloc::collections::BTreeSet;
+use alloc::format;
+use core::time::Duration;
+use grevy_proto::ServerId;
+
+/// Number of looks in one interval of the leader's pings.
+const LOOKS: u32 = 4;
+/// Number of looks that other followers get to tell of the silence. Looks stop during a pause of this server, unlike the clock.
+const GRACE: u32 = 5;
+
+/// A time in which this learner has heard nothing from its leader.
+#[derive(Debug)]
+pub(crate) struct Silence {
+    /// The time of the last report.
+    since: Time,
+    next_look: Time,
+    looks: u32,
+    /// The leader, and the voters that may still hear the leader.
+    content: BTreeSet<ServerId>,
+    is_logged: bool,
+}
+
+impl Node {
+    /// The time at which [`Node::look_at_silence`] has something to do.
+    pub(crate) fn silence_due(&self) -> Option<Time> {
+        let next = self.silence.as_ref().map(|it| it.next_look);
+        match self.service {
+            Service::Open => self
+                .peer
+                .direct_leader()
+                .map(|_| next.unwrap_or(self.ping_overdue)),
+            Service::Paused => next,
+            _ => None,
+        }
+    }
+
+    /// Notes a message on the election port. A voter that hears its leader sends none unasked.
+    pub(crate) fn note_discontent(&mut self, from: ServerId) {
+        if let (Some(silence), Service::Open) = (&mut self.silence, self.service) {
+            silence.content.remove(&from);
+        }
+    }
+
+    /// Tells others of the leader's silence, and closes the connections whose sessions are in danger.
+    pub(crate) fn look_at_silence(&mut self, now: Time, clients: &impl Clients) {
+        if self.silence_due().is_none_or(|due| now < due) {
+            return;
+        }
+        let since = self.ping_overdue.before(self.ping_patience());
+        let silence = self.silence.get_or_insert_with(|| Silence {
+            since,
+            next_look: now,
+            looks: 0,
+            content: self
+                .peer
+                .grevy_neighbours()
+                .chain(self.peer.direct_leader())
+                .collect(),
+            is_logged: false,
+        });
+        silence.next_look = now + (self.peer.ping_interval() / LOOKS).max(Duration::from_millis(1));
+        // The leader's pings may wait behind watch events here. The leader knows that, and keeps the sessions.
+        if self.service == Service::Open && self.slow_watchers.next_beat().is_none() {
+            silence.looks += 1;
+            silence.content.extend(self.peer.lost_with_leader());
+            self.peer.tell_of_silence();
+        }
+        let lasted = now - silence.since;
+        let goes_on = self
+            .peer
+            .members()
+            .is_quorum(|it| silence.content.contains(&it));
+        if silence.looks <= GRACE || !goes_on || lasted < self.config.tick * 3 / 2 {
+            return;
+        }
+        if !core::mem::replace(&mut silence.is_logged, true) {
+            self.note(format!(
+                "the leader has been silent for {} ms, and may go on without this server. Clients are disconnected before \
+                 their sessions can expire, so that they try other servers. Check this server's network",
+                lasted.as_millis()
+            ));
+        }
+        self.send_away(lasted, clients);
+    }
+
+    /// Disconnects observers, clients that want to resume a session, and those that need the remaining time to move.
+    fn send_away(&mut self, lasted: Duration, clients: &impl Clients) {
+        self.peer
+            .dismiss_observers("this follower is cut off from its leader");
+        let asks = self.resuming.values().flatten().map(|it| it.ask);
+        // A local session has no other server.
+        let resuming =
+            asks.filter_map(|it| (!self.local.clock.knows(it.session)).then_some(it.client));
+        let in_danger = self.clock.served().filter_map(|(_, client, millis)| {
+            let kept = self.kept_without_reports(Duration::from_millis(millis.into()));
+            (lasted + self.patience() >= kept).then_some(client)
+        });
+        for client in resuming.chain(in_danger) {
+            clients.with(client, |it| it.close(CloseReason::NotServing));
+        }
+    }
+
+    /// The least time after this learner's last report for which the leader keeps a session. Clients ping after a third of their `timeout`.
+    fn kept_without_reports(&self, timeout: Duration) -> Duration {
+        let awaited = match self.peer.confirms_syncs() {
+            true => self
+                .peer
+                .longest_silence()
+                .max(self.wait_for_lost_learner()),
+            false => Duration::ZERO,
+        };
+        awaited.clamp(timeout * 2 / 3, timeout * 2)
+    }
+}

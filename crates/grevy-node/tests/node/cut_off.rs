@@ -1,0 +1,77 @@
+//! Clients of a learner that hears nothing from its leader.
+
+use crate::cluster::{Cluster, TICK};
+use crate::turns::{OBSERVER, started};
+use grevy_node::ClientId;
+use grevy_proto::{OpCode, SessionId};
+
+/// Opens a session with a timeout of so many ticks.
+fn open(cluster: &mut Cluster, at: usize, ticks: u32) -> (ClientId, SessionId) {
+    let timeout = (TICK * ticks).as_millis() as i32;
+    let client = cluster.ask_with_timeout(at, SessionId::NONE, false, timeout);
+    cluster.finish_all();
+    (client, cluster.session(at, client).unwrap())
+}
+
+/// Sends pings for so many ticks. Returns whether the connection has lasted.
+fn lasts(cluster: &mut Cluster, at: usize, client: ClientId, ticks: u32) -> bool {
+    let end = cluster.now.time + TICK * ticks;
+    while cluster.now.time < end && cluster.closing(at, client).is_none() {
+        cluster.request(at, client, OpCode::Ping, &[]);
+        cluster.run_for(TICK / 4);
+    }
+    cluster.closing(at, client).is_none()
+}
+
+#[test]
+fn clients_of_a_learner_that_is_cut_off_are_sent_away_in_time() {
+    for (is_observer, ticks) in [(false, 2), (false, 5), (false, 20), (true, 3)] {
+        let (mut cluster, [leader, follower, _]) = started(|it| it.sync_limit = 60);
+        let at = if is_observer { OBSERVER } else { follower };
+        let (client, session) = open(&mut cluster, at, ticks);
+        cluster.held_up.extend([(leader, at), (at, leader)]);
+        assert!(lasts(&mut cluster, at, client, 2 * ticks - 3), "{ticks}");
+        assert!(!lasts(&mut cluster, at, client, 2), "{ticks}");
+        let again = cluster.resume(at, session);
+        cluster.run_for(TICK / 2);
+        assert!(cluster.closing(at, again).is_some());
+        let moved = cluster.resume(leader, session);
+        assert_eq!(cluster.session(leader, moved), Some(session), "{ticks}");
+    }
+}
+
+#[test]
+fn clients_stay_while_the_leader_is_silent_for_all() {
+    for (is_observer, has_died) in [(false, false), (false, true), (true, false)] {
+        let (mut cluster, [leader, follower, other]) = started(|it| it.sync_limit = 60);
+        let at = if is_observer { OBSERVER } else { follower };
+        let (client, _) = open(&mut cluster, at, 2);
+        if has_died {
+            cluster.kill(other);
+        }
+        cluster.held_up.extend((0..4).map(|to| (leader, to)));
+        assert!(lasts(&mut cluster, at, client, 20), "{at} {has_died}");
+    }
+}
+
+#[test]
+fn clients_stay_after_a_short_interruption() {
+    let (mut cluster, [leader, at, _]) = started(|it| it.sync_limit = 60);
+    let (client, _) = open(&mut cluster, at, 5);
+    cluster.held_up.insert((leader, at));
+    assert!(lasts(&mut cluster, at, client, 5));
+    cluster.held_up.clear();
+    assert!(lasts(&mut cluster, at, client, 20));
+}
+
+#[test]
+fn an_observer_leaves_a_follower_that_is_cut_off() {
+    let (mut cluster, [leader, ..]) = started(|it| {
+        (it.sync_limit, it.limits.observer_masters) = (60, true);
+    });
+    let master = *cluster.linked(OBSERVER).first().unwrap();
+    let (client, session) = open(&mut cluster, OBSERVER, 3);
+    cluster.held_up.extend([(leader, master), (master, leader)]);
+    assert!(lasts(&mut cluster, OBSERVER, client, 20));
+    assert!(cluster.knows_session(leader, session));
+}

@@ -1,0 +1,49 @@
+//! Clients are stranded at a learner that answers their pings, while its reports reach no leader. No session may end.
+
+use super::options;
+use super::removal::leader;
+use crate::checkers::punctual;
+use crate::partition::{self, Block};
+use crate::run::{Outcome, play};
+use std::time::Duration;
+
+const TICK: Duration = Duration::from_secs(2);
+/// Length of the trouble, in µs.
+const TROUBLE: u64 = 25_000_000;
+
+/// Runs the scene with three voters and two observers. A follower `freezes`, or is cut off from all other servers.
+/// Simulated clients rest for up to a fifth of their timeout between attempts. With a few seeds, that is too slow.
+pub fn stranded_clients(seed: u64, freezes: bool) -> Outcome {
+    let mut options = options(seed, None);
+    (options.tick, options.timeout_ticks) = (TICK, 3 + seed % 6);
+    options.clients = 10;
+    if let Some(ensemble) = &mut options.ensemble {
+        (ensemble.observers, ensemble.masters) = (2, true);
+    }
+    play(options, |world| {
+        world.ctx.network.calm_down();
+        world.run_for(TICK);
+        world.clients.iter_mut().for_each(|it| it.quiet = true);
+        // Sessions that clients have given up end before the trouble.
+        let millis = world.random.between(20_000, 22_000);
+        world.run_for(Duration::from_millis(millis));
+        let Some(leader) = leader(world) else {
+            return world.ctx.history.violate("L1", "no server leads".into());
+        };
+        let follower = (leader + 1) % 3;
+        // A frozen server's own clients must move by themselves, and may try that server again.
+        let mut unheard = Vec::new();
+        if freezes {
+            let sessions = world.clients.iter().filter_map(|it| it.session());
+            let id = world.servers[follower].id().0;
+            unheard.extend(sessions.filter(|session| session >> 56 == id));
+            world.servers[follower].pause(&mut world.ctx, TROUBLE);
+        } else {
+            let block = Block::around(follower, world.servers.len());
+            partition::begin(&mut world.ctx, block, TROUBLE);
+        }
+        world.run_for(Duration::from_micros(TROUBLE));
+        punctual::none_ends_early(&mut world.ctx, &unheard);
+        world.end();
+    })
+}
