@@ -114,7 +114,10 @@ async fn prove_password(
             "that server does not know the password of user {user:?}, which is in \
              {place}; find out which program answers there"
         ))),
-        _ => Err(insecure(format!(
+        None => Err(insecure(format!(
+            "it was closed during the login of user {user:?}; that server may have stopped, and else its log says why"
+        ))),
+        Some(_) => Err(insecure(format!(
             "that server refuses user {user:?}; compare username and password in \
              {place} here with user_{user} in section QuorumServer of the JAAS file \
              there"
