@@ -5,12 +5,15 @@
 //! The summary travels as a comment in the text of a notification's configuration, which
 //! ZooKeeper's servers ignore.
 
-use crate::membership::{EnsembleMembers, Memberships, Quorum};
-use alloc::collections::{BTreeMap, BTreeSet};
+mod origin;
+mod voters;
+
+pub use origin::{Lost, Origin};
+pub(crate) use origin::{lost_in, with_lost};
+pub use voters::{NoVoters, Voters};
+
 use alloc::format;
 use alloc::string::String;
-use core::fmt;
-use core::str::FromStr;
 use grevy_proto::election::{Notification, PeerState};
 use grevy_proto::{Epoch, ServerId, Zxid};
 
@@ -22,276 +25,6 @@ const CLEARED: &str = "#cleared ";
 const SERVED: &str = "#served ";
 /// Beginning of another such line, if the server has left an ensemble to run alone.
 const ALONE: &str = "#alone ";
-
-/// The voters that had to agree on a history, and how many of them were enough. A server that ran
-/// alone was its only voter.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Voters {
-    servers: BTreeSet<ServerId>,
-    /// The least number of them that could agree on something; 0 if other servers may have gone on without them.
-    enough: usize,
-    /// See [`Origin::departure`].
-    departure: Option<Zxid>,
-}
-
-impl Voters {
-    fn new(servers: BTreeSet<ServerId>, enough: usize) -> Self {
-        Self {
-            servers,
-            enough,
-            departure: None,
-        }
-    }
-
-    /// Creates the voters of a server that ran alone.
-    pub fn alone(server: ServerId) -> Self {
-        Self::new(BTreeSet::from([server]), 1)
-    }
-
-    /// Returns the voters of an ensemble.
-    pub(crate) fn of(members: &Memberships) -> Self {
-        let servers = members.voters();
-        let quorum = &members.committed().quorum;
-        let changes = members
-            .proposed()
-            .is_some_and(|next| next.quorum != *quorum);
-        match changes {
-            // Each voter of both configurations may be decisive.
-            true => Self::new(servers, 1),
-            false => Self::from_quorum(quorum),
-        }
-    }
-
-    /// Returns the voters of a quorum.
-    pub fn from_quorum(quorum: &Quorum) -> Self {
-        let enough = match quorum {
-            Quorum::Majority { voters } => voters.len() / 2 + 1,
-            // Groups have no such number.
-            Quorum::Hierarchical { .. } => 1,
-        };
-        Self::new(quorum.voters().clone(), enough)
-    }
-
-    /// The servers.
-    pub fn servers(&self) -> &BTreeSet<ServerId> {
-        &self.servers
-    }
-
-    /// Whether `server` is one of them.
-    pub fn contains(&self, server: ServerId) -> bool {
-        self.servers.contains(&server)
-    }
-
-    /// Whether there is only one.
-    pub fn is_one(&self) -> bool {
-        self.servers.len() == 1
-    }
-
-    /// Removes `server`, which has never agreed to anything.
-    pub(crate) fn without(mut self, server: ServerId) -> Self {
-        self.servers.remove(&server);
-        self
-    }
-
-    /// Notes that the voters of `quorum` are about to get the history. New ones may be enough to go on by themselves.
-    pub(crate) fn hand_over(&mut self, quorum: &Quorum) {
-        self.departure = None;
-        if quorum.is_quorum(|server| !self.contains(server)) {
-            self.enough = 0;
-        }
-    }
-
-    /// Whether further voters that are `in_force` may have had a say since. The history can reach them only
-    /// through one of these voters, so each must be heard, and must still `tell` the same voters.
-    pub(crate) fn may_have_grown<'a>(
-        &self,
-        in_force: &BTreeSet<ServerId>,
-        tell: impl Fn(ServerId) -> Option<&'a Self>,
-    ) -> bool {
-        let mut old = self.servers.intersection(in_force);
-        !in_force.is_subset(&self.servers)
-            && (self.enough == 0 || old.any(|server| tell(*server) != Some(self)))
-    }
-
-    /// Whether everything that they have agreed on is known, once those that `bring` their
-    /// histories and those that are `empty` are heard. The other voters that are `in_force` might
-    /// have agreed on more together with the empty ones, which have forgotten it.
-    pub(crate) fn are_complete(
-        &self,
-        in_force: &BTreeSet<ServerId>,
-        brings: impl Fn(ServerId) -> bool,
-        empty: impl Fn(ServerId) -> bool,
-    ) -> bool {
-        let missing = self.servers.intersection(in_force).copied();
-        let missing: BTreeSet<ServerId> = missing.filter(|server| !brings(*server)).collect();
-        // Operators may have removed voters from the files while the server that tells this was down.
-        let enough = self.enough.min(in_force.len() / 2 + 1);
-        missing.len() < enough || missing.into_iter().all(empty)
-    }
-}
-
-/// `1:2:3/2`: two of the servers 1 to 3.
-impl fmt::Display for Voters {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (i, ServerId(server)) in self.servers.iter().enumerate() {
-            let colon = if i > 0 { ":" } else { "" };
-            write!(f, "{colon}{server}")?;
-        }
-        write!(f, "/{}", self.enough)
-    }
-}
-
-/// Servers that an ensemble has gone on without, because they were lost for good. Each has the number
-/// of that decision. A server that comes back with data from before does not know the number.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Lost(pub BTreeMap<ServerId, u64>);
-
-impl Lost {
-    /// Whether the history with these servers goes on without `server`, whose own history has `its`.
-    pub(crate) fn leaves_out(&self, server: ServerId, its: &Self) -> bool {
-        let decided = self.0.get(&server);
-        decided.is_some() && decided != its.0.get(&server)
-    }
-}
-
-/// `3@77,4@78`: servers 3 and 4; `-`: none.
-impl fmt::Display for Lost {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.0.is_empty() {
-            return f.write_str("-");
-        }
-        for (i, (ServerId(server), number)) in self.0.iter().enumerate() {
-            let comma = if i > 0 { "," } else { "" };
-            write!(f, "{comma}{server}@{number}")?;
-        }
-        Ok(())
-    }
-}
-
-impl FromStr for Lost {
-    type Err = NoVoters;
-
-    fn from_str(text: &str) -> Result<Self, NoVoters> {
-        let one = |text: &str| {
-            let (server, number) = text.split_once('@')?;
-            Some((ServerId(server.parse().ok()?), number.parse().ok()?))
-        };
-        match text {
-            "-" => Ok(Self::default()),
-            _ => text
-                .split(',')
-                .map(|text| one(text).ok_or(NoVoters))
-                .collect::<Result<_, _>>()
-                .map(Self),
-        }
-    }
-}
-
-/// Beginning of the line with the lost servers in the configuration of NEWLEADER. For ZooKeeper's
-/// servers, the line is a comment.
-const LOST: &str = "#lost ";
-
-/// Returns the text of `members` for NEWLEADER, with the servers that the history goes on without.
-pub(crate) fn with_lost(members: &EnsembleMembers, lost: &Lost) -> String {
-    match lost.0.is_empty() {
-        true => format!("{members}"),
-        false => format!("{members}\n{LOST}{lost}"),
-    }
-}
-
-/// Returns the lost servers that NEWLEADER tells; `None` if it tells none.
-pub(crate) fn lost_in(config: &str) -> Option<Lost> {
-    let told = config.lines().find_map(|line| line.strip_prefix(LOST))?;
-    told.parse().ok()
-}
-
-/// Identifies a history. A server keeps it beside its epochs.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Origin {
-    /// Number of the process that began the history as the leader of an empty ensemble; 0 if nobody
-    /// knows it, and 1 if a single server began the history.
-    pub number: u64,
-    /// The voters that had to agree on the history; `None`: perhaps the present ones.
-    pub voters: Option<Voters>,
-    /// Servers without which the history goes on.
-    pub lost: Lost,
-}
-
-impl Origin {
-    /// The number of every history that a single server began. Copies of its files may begin
-    /// several ensembles, so that a number of their own would set the same data apart.
-    pub const BEGUN_ALONE: u64 = 1;
-
-    /// The last transaction that a server shared with an ensemble, before it ran alone. The origin's text leaves this out.
-    pub fn departure(&self) -> Option<Zxid> {
-        self.voters.as_ref()?.departure
-    }
-
-    /// Sets the [`departure`](Self::departure), if the history has only one voter.
-    #[must_use]
-    pub fn with_departure(mut self, last: Option<Zxid>) -> Self {
-        if let Some(voters) = self.voters.as_mut().filter(|it| it.is_one()) {
-            voters.departure = last;
-        }
-        self
-    }
-}
-
-/// `77 1:2:3/2`: history 77, on which two of the servers 1 to 3 had to agree. `77 1:2:3/2 3@99`: it
-/// goes on without server 3.
-impl fmt::Display for Origin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.voters {
-            Some(voters) => write!(f, "{} {voters}", self.number)?,
-            None => write!(f, "{} -", self.number)?,
-        }
-        match self.lost.0.is_empty() {
-            true => Ok(()),
-            false => write!(f, " {}", self.lost),
-        }
-    }
-}
-
-impl FromStr for Origin {
-    type Err = NoVoters;
-
-    fn from_str(text: &str) -> Result<Self, NoVoters> {
-        let (number, rest) = text.split_once(' ').ok_or(NoVoters)?;
-        let (voters, lost) = rest.split_once(' ').unwrap_or((rest, "-"));
-        Ok(Self {
-            lost: lost.parse()?,
-            number: number.parse().map_err(|_| NoVoters)?,
-            voters: match voters {
-                "-" => None,
-                voters => Some(voters.parse()?),
-            },
-        })
-    }
-}
-
-/// A text that names no voters.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct NoVoters;
-
-impl fmt::Display for NoVoters {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("it is not a list of servers like 1:2:3/2")
-    }
-}
-
-impl core::error::Error for NoVoters {}
-
-impl FromStr for Voters {
-    type Err = NoVoters;
-
-    fn from_str(text: &str) -> Result<Self, NoVoters> {
-        let (servers, enough) = text.split_once('/').ok_or(NoVoters)?;
-        let server = |id: &str| id.parse().map(ServerId).map_err(|_| NoVoters);
-        let listed = servers.split(':').filter(|id| !id.is_empty());
-        let servers = listed.map(server).collect::<Result<_, _>>()?;
-        Ok(Self::new(servers, enough.parse().map_err(|_| NoVoters)?))
-    }
-}
 
 /// Rest of what clients have written into a history, at the end of its log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -520,31 +253,7 @@ pub(crate) fn differ(one: u64, other: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn voters(text: &str) -> Voters {
-        text.parse().unwrap()
-    }
-
-    #[test]
-    fn voters_are_read_as_they_are_written() {
-        for text in ["1/1", "1:2:3/2", "0:7/1", "/1"] {
-            assert_eq!(format!("{}", voters(text)), text);
-        }
-        for text in ["", "1", "1:x/1", "1/", "1/-1", "1:2"] {
-            assert_eq!(text.parse::<Voters>(), Err(NoVoters), "{text}");
-        }
-    }
-
-    #[test]
-    fn origins_are_read_as_they_are_written() {
-        for text in ["0 -", "77 1:2:3/2", "77 1:2:3/2 3@99", "0 - 3@99,5@1"] {
-            let origin: Origin = text.parse().unwrap();
-            assert_eq!(format!("{origin}"), text);
-        }
-        for text in ["", "0", "0 - 3", "0 - 3@x", "0 - 3@1,"] {
-            assert_eq!(text.parse::<Origin>(), Err(NoVoters), "{text}");
-        }
-    }
+    use crate::membership::EnsembleMembers;
 
     #[test]
     fn a_history_leaves_out_what_a_lost_server_had() {
@@ -623,38 +332,5 @@ mod tests {
         ] {
             assert_eq!(Past::parse(text), None, "{text}");
         }
-    }
-
-    #[test]
-    fn an_absent_voter_may_have_agreed_on_more_with_an_empty_one() {
-        let in_force = BTreeSet::from([1, 2, 3, 4, 5].map(ServerId));
-        for (of, bring, empty, expected) in [
-            // The server ran alone.
-            ("1/1", &[1][..], &[2][..], true),
-            // The third may have agreed on something with the empty second.
-            ("1:2:3/2", &[1], &[2], false),
-            ("1:2:3/2", &[1], &[2, 3], true),
-            ("1:2:3/2", &[1, 3], &[], true),
-            // Two of four can stop the others.
-            ("1:2:3:4/3", &[1, 2], &[3], true),
-            // With groups, everybody has to be heard.
-            ("1:2:3/1", &[1, 3], &[], false),
-            ("1:2:3/1", &[1, 3], &[2], true),
-            // Servers that are no members any more cannot be waited for.
-            ("1:8:9/2", &[1], &[], true),
-        ] {
-            let has = |of: &[i64], server: ServerId| of.contains(&server.0);
-            let complete = voters(of).are_complete(&in_force, |s| has(bring, s), |s| has(empty, s));
-            assert_eq!(complete, expected, "{of} {bring:?} {empty:?}");
-        }
-    }
-
-    /// Server 3 was down while the files of the others went from five voters to three.
-    #[test]
-    fn fewer_voters_may_have_agreed_on_more_than_a_stale_server_knows() {
-        let in_force = BTreeSet::from([1, 2, 3].map(ServerId));
-        let stale = voters("1:2:3:4:5/3");
-        assert!(!stale.are_complete(&in_force, |s| s.0 == 3, |s| s.0 == 2));
-        assert!(stale.are_complete(&in_force, |s| s.0 != 2, |s| s.0 == 2));
     }
 }

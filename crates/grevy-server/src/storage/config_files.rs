@@ -47,6 +47,8 @@ struct Unwritten {
     committed: EnsembleMembers,
     proposed: Option<EnsembleMembers>,
     tried: Instant,
+    /// The content of the main file at the time of the failure.
+    settings: Option<Vec<u8>>,
 }
 
 impl ConfigFiles {
@@ -82,6 +84,7 @@ impl ConfigFiles {
             committed: committed.clone(),
             proposed: proposed.cloned(),
             tried: Instant::now(),
+            settings: fs::read(&self.main).ok(),
         });
         self.warn(done);
     }
@@ -97,9 +100,10 @@ impl ConfigFiles {
         }
     }
 
-    /// Repeats a failed change.
+    /// Repeats a failed change, unless the main file was edited since. An operator may have written other server lines.
     pub(super) fn retry(&mut self) {
-        let Some(mut change) = self.unwritten.take() else {
+        let is_untouched = |it: &Unwritten| fs::read(&self.main).ok() == it.settings;
+        let Some(mut change) = self.unwritten.take().filter(is_untouched) else {
             return;
         };
         if self
@@ -269,6 +273,19 @@ mod tests {
         fs::remove_dir(dir.join("zoo.cfg.tmp")).unwrap();
         files.retry();
         assert!(fs::read_to_string(&main).unwrap().ends_with("dynamic.7\n"));
+        fs::remove_dir_all(dir).unwrap();
+    }
+
+    #[test]
+    fn a_failed_change_replaces_no_later_edit() {
+        let (dir, main) = prepare("edit");
+        let mut files = files_at(&main);
+        fs::create_dir(dir.join("zoo.cfg.tmp")).unwrap();
+        files.configured(&membership(7, 2), None);
+        fs::remove_dir(dir.join("zoo.cfg.tmp")).unwrap();
+        fs::write(&main, "server.1=a:1:2").unwrap();
+        files.retry();
+        assert_eq!(fs::read_to_string(&main).unwrap(), "server.1=a:1:2");
         fs::remove_dir_all(dir).unwrap();
     }
 

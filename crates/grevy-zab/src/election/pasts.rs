@@ -95,11 +95,32 @@ impl Election {
         let both = self.past.as_ref().zip(self.past_of(server));
         both.is_some_and(|(own, past)| {
             let is_strange = || past.is_written() && self.has_newer(own, past);
-            // An emptied server may have acknowledged what another one has.
-            let others = self.pasts.values().filter(|_| own.holds == Holds::Nothing);
-            let has_left = others.chain([own]).any(|it| it.went_on_without(past));
-            own.excludes(self.candidate.id, past, server) || is_strange() || has_left
+            own.excludes(self.candidate.id, past, server)
+                || is_strange()
+                || self.is_disputed(own, past)
         })
+    }
+
+    /// Whether `past` may lack acknowledged writes, because a member has run alone while others went on.
+    fn is_disputed(&self, own: &Past, past: &Past) -> bool {
+        let outweighs = |ensemble: &Past, alone: &Past| {
+            // Transactions that too few servers have were never acknowledged.
+            let lacks_them = |it: &Past| {
+                it.origin.departure().is_some()
+                    || it.is_written() && it.end <= alone.origin.departure()
+            };
+            let may_have = |server| !self.past_of(server).is_some_and(lacks_them);
+            ensemble.went_on_without(alone)
+                && self.memberships.committed().quorum.is_quorum(may_have)
+        };
+        match own.holds {
+            // An empty server leaves the choice to the operator.
+            Holds::Nothing => self
+                .pasts
+                .values()
+                .any(|it| outweighs(it, past) || outweighs(past, it)),
+            _ => outweighs(own, past),
+        }
     }
 
     /// Whether a voter has data of the history of `past`, and `strange` is another history.

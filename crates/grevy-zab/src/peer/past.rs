@@ -349,10 +349,11 @@ impl Peer {
         let Some(past) = past else {
             return;
         };
-        if is_first && own.went_on_without(&past) {
+        if is_first && own.went_on_without(&past) && matches!(self.role, Role::Looking(_)) {
             common.warn(format!(
-                "server {0} has run alone while this ensemble went on, so this server does not vote for it. If there \
-                 is no leader, start the other servers, or move version-2 out of the dataDir and dataLogDir of server {0}",
+                "server {0} has run alone, and lacks transactions of this server. If no leader is found, decide whose data \
+                 stays. To keep the ensemble's, empty server {0}. To keep the data of server {0}, empty all others. To empty a \
+                 server, stop it, move version-2 out of its dataDir and dataLogDir, and start it",
                 from.0
             ));
         }

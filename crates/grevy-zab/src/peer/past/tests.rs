@@ -321,3 +321,35 @@ fn an_empty_server_waits_for_those_that_may_have_counted_on_it_since_a_growth() 
         assert_eq!(awaited, expected, "{size} {told:?}");
     }
 }
+
+#[test]
+fn a_member_that_ran_alone_gets_votes_only_if_it_has_missed_nothing_acknowledged() {
+    // Server 3 has left at 5. Each case has the ends of this server and of server 2, and this server's choice.
+    for (own, other, expected) in [
+        (Some(5), None, Some(3)),
+        (Some(6), None, Some(1)),
+        (Some(6), Some(5), Some(3)),
+        (Some(6), Some(6), Some(2)),
+        (None, Some(6), None),
+    ] {
+        let mut peer = match own {
+            Some(end) => member(1, at(1, 3), at(1, end)),
+            None => crate::testing::empty_among(3),
+        };
+        (peer.common.number, peer.common.run) = (own.map_or(0, |_| 98), 7);
+        peer.step_down(Time(0), "it starts");
+        let alone = format!("0 3/1\n#alone {}", at(1, 5).0);
+        let other = other.map(|end| (2, end, "98 1:2:3/2"));
+        for (from, end, origin) in [(3, 9, &*alone)].into_iter().chain(other) {
+            let mut vote = says(PeerState::Looking, from, at(1, end));
+            let summary = format!("version=0\n#history data 1 5 7 {} {origin}", vote.zxid.0);
+            (vote.round, vote.config) = (2, Some(summary.into()));
+            peer.handle_notification(Time(0), ServerId(from), &vote);
+        }
+        assert_eq!(
+            peer.candidate(),
+            expected.map(ServerId),
+            "{own:?} {other:?}"
+        );
+    }
+}
