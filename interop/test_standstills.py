@@ -12,6 +12,7 @@ import pytest
 from harness import records
 from harness.contents import open_session
 from harness.disks import Shim
+from harness.ports import free_port
 from harness.waiting import wait_until
 from harness.wire import Op, Wire, read_session
 from test_ensemble_scenes import log_from_now
@@ -186,3 +187,15 @@ def test_a_terminal_that_nobody_reads_does_not_keep_a_server_from_stopping(new_s
                 assert time.monotonic() < end, "the terminal does not fill up"
                 client.ok(Op.SET_DATA, records.set_data("/"))
         assert server.stop() == 0
+
+
+def test_an_observer_that_stood_still_keeps_its_follower(new_ensemble):
+    config = {"observerMasterPort": str(free_port()), "tickTime": "1000", "syncLimit": "30"}
+    ensemble = new_ensemble(*THREE, "grevy", observers={4}, config=config, hosts=True).start_led_by(3)
+    with open_session(ensemble.port(4)) as client:
+        ensemble.await_same()
+        with frozen(ensemble[4]):
+            # An observer leaves a follower that is silent for one and a half ticks.
+            time.sleep(2)
+        client.ok(Op.SET_DATA, records.set_data("/"))
+    assert not ensemble.log_says(4, "nothing was heard for")

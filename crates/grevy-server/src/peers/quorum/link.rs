@@ -369,6 +369,8 @@ impl Link {
                 (silence.heard + silence.patience, silence.patience)
             };
             if deadline <= Instant::now() {
+                // After SIGCONT, timers fire before the runtime has looked at its sockets.
+                tokio::time::sleep(Duration::from_millis(1)).await;
                 let text = format!("nothing was heard for {} ms", patience.as_millis());
                 return io::Error::new(io::ErrorKind::TimedOut, text);
             }
