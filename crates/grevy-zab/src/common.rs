@@ -237,6 +237,31 @@ impl Common {
         (self.history.last() > Zxid::ZERO).then(|| Voters::of(&self.members))
     }
 
+    /// Whether others may have agreed on the history by a newer configuration than the one whose
+    /// voters were kept with the epoch.
+    pub fn knows_newer_voters(&self) -> bool {
+        let committed = self.members.committed();
+        let is_newer = committed.version > Zxid::new(self.ordered.current, 0).0;
+        // A proposed configuration may be in force by now.
+        let mut proposed = self.members.proposed().into_iter();
+        let may_change = proposed.any(|next| next.quorum != committed.quorum);
+        // Files that outlive the data know of changes, too, and so do the members of an ensemble
+        // that this server has never been in.
+        let is_of_this_history = !self.has_nothing()
+            && (!self.keeps_own_data() || committed.version <= self.history.last().0);
+        is_of_this_history && (is_newer || may_change)
+    }
+
+    /// Notes, before a leader enters its epoch, who is about to get the history. Until others have taken over the history, that
+    /// still belongs to its last voters.
+    pub fn hand_over(&mut self) {
+        let is_outdated = self.knows_newer_voters();
+        match self.voters.as_mut().filter(|_| !is_outdated) {
+            Some(voters) => voters.hand_over(&self.members.committed().quorum),
+            None => self.voters = self.voters_to_enter_with(),
+        }
+    }
+
     /// Orders a durable note that the present voters have to agree on what follows. Returns whether
     /// it is durable already.
     pub fn keep_voters(&mut self) -> bool {

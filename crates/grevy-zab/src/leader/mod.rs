@@ -477,11 +477,7 @@ impl Leader {
         if self.phase == Phase::Accepting && self.is_supported(common) {
             self.phase = Phase::Entering;
             self.deadline = now + common.agreement();
-            // A history that others have not taken over yet still belongs to its last voters.
-            match &mut common.voters {
-                Some(voters) => voters.hand_over(&common.members.committed().quorum),
-                None => common.voters = common.voters_to_enter_with(),
-            }
+            common.hand_over();
             common.save(Epochs {
                 accepted: common.ordered.accepted.max(self.epoch),
                 current: self.epoch,

@@ -125,6 +125,7 @@ impl Learner {
             return;
         }
         let told = told.and_then(|past| past.origin.clone().with_departure(None).voters);
+        let told = told.filter(|voters| !voters.have_handed_over());
         let voters = told.unwrap_or_else(|| Voters::of(&common.members));
         common.voters = Some(match self.emptied {
             true => voters,

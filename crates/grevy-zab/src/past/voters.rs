@@ -84,6 +84,11 @@ impl Voters {
         }
     }
 
+    /// Whether other servers may have gone on without any of them.
+    pub(crate) fn have_handed_over(&self) -> bool {
+        self.enough == 0
+    }
+
     /// Whether further voters that are `in_force` may have had a say since. The history can reach them only
     /// through one of these voters, so each must be heard, and must still `tell` the same voters.
     pub(crate) fn may_have_grown<'a>(
@@ -93,7 +98,7 @@ impl Voters {
     ) -> bool {
         let mut old = self.servers.intersection(in_force);
         !in_force.is_subset(&self.servers)
-            && (self.enough == 0 || old.any(|server| tell(*server) != Some(self)))
+            && (self.have_handed_over() || old.any(|server| tell(*server) != Some(self)))
     }
 
     /// Whether everything that they have agreed on is known, once those that `bring` their

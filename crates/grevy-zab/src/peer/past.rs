@@ -213,10 +213,10 @@ impl Peer {
         !voters.is_some_and(|voters| voters.contains(self.common.me))
     }
 
-    /// Whether the voters of the history are known, and this server was none of them.
+    /// Whether the voters of the history are known, and this server was none of them. Restored files tell only the voters of their time.
     pub(super) fn never_had_a_say(&self) -> bool {
         let voters = self.common.voters.as_ref();
-        voters.is_some_and(|voters| !voters.contains(self.common.me))
+        self.common.has_nothing() && voters.is_some_and(|voters| !voters.contains(self.common.me))
     }
 
     /// Whether this server's history gives way to its leader's, as nothing is left that clients have
@@ -268,7 +268,7 @@ impl Peer {
             end: takes_part.then(|| common.history.last().max(Zxid::ZERO)),
             origin: Origin {
                 number: common.number,
-                voters: match self.knows_newer_voters() {
+                voters: match common.knows_newer_voters() {
                     true => Some(Voters::of(&common.members)),
                     false => common.voters.clone(),
                 },
@@ -316,22 +316,6 @@ impl Peer {
                 leader.0
             ));
         }
-    }
-
-    /// Whether others may have agreed on the history by a newer configuration than the one whose
-    /// voters were kept with the epoch.
-    fn knows_newer_voters(&self) -> bool {
-        let common = &self.common;
-        let committed = common.members.committed();
-        let is_newer = committed.version > Zxid::new(common.ordered.current, 0).0;
-        // A proposed configuration may be in force by now.
-        let mut proposed = common.members.proposed().into_iter();
-        let may_change = proposed.any(|next| next.quorum != committed.quorum);
-        // Files that outlive the data know of changes, too, and so do the members of an ensemble
-        // that this server has never been in.
-        let is_of_this_history = !common.has_nothing()
-            && (!common.keeps_own_data() || committed.version <= common.history.last().0);
-        is_of_this_history && (is_newer || may_change)
     }
 
     /// Handles the summary of the history of `from`. If nothing is left here that clients have written,

@@ -268,6 +268,8 @@ fn a_restored_server_abstains_until_it_is_filled() {
     let mut peer = member(1, at(1, 3), at(1, 7));
     peer.voter_status = VoterStatus::Abstaining;
     peer.emptied = true;
+    // The copy is from a time at which this server had no vote.
+    peer.common.voters = "2:3/2".parse().ok();
     for (current, expected) in [(1, true), (2, false)] {
         let epochs = crate::common::Epochs {
             accepted: Epoch(2),
@@ -352,4 +354,24 @@ fn a_member_that_ran_alone_gets_votes_only_if_it_has_missed_nothing_acknowledged
             "{own:?} {other:?}"
         );
     }
+}
+
+#[test]
+fn a_leader_enters_its_epoch_with_the_voters_of_the_last_change() {
+    let mut peer = crate::testing::agreed_member(at(1, 3), at(1, 7));
+    peer.common.voters = "1:3/2".parse().ok();
+    crate::testing::elect(&mut peer, 2);
+    crate::testing::introduce_from(&mut peer, Time(0), LINK, 2, 1);
+    save(&mut peer);
+    let (last_zxid, current_epoch) = (at(1, 7), Some(Epoch(1)));
+    peer.handle_packet(
+        Time(0),
+        LINK,
+        Packet::AckEpoch {
+            last_zxid,
+            current_epoch,
+        },
+    );
+    assert_eq!(peer.common.ordered.current, Epoch(2));
+    assert_eq!(peer.past().origin.voters, "1:2:3/2".parse().ok());
 }
