@@ -45,6 +45,23 @@ impl Node {
         }
     }
 
+    /// How long clients wait for the next leader. A server that was cut off for a while is unlikely to find one.
+    pub(crate) fn hold_time(&self, now: Time) -> Duration {
+        let was_alone = self
+            .expiry
+            .alone_since
+            .is_some_and(|since| now - since > self.config.tick);
+        match was_alone || self.silence.as_ref().is_some_and(|it| it.is_logged) {
+            true => self.config.tick / 2,
+            false => self.patience(),
+        }
+    }
+
+    /// Whether the last leader fell silent. That one and its learners may be cut off, and still hold their clients.
+    pub(crate) fn has_missed_leader(&self) -> bool {
+        self.silence.as_ref().is_some_and(|it| it.looks > GRACE)
+    }
+
     /// Notes a message on the election port. A voter that hears its leader sends none unasked.
     pub(crate) fn note_discontent(&mut self, from: ServerId) {
         if let (Some(silence), Service::Open) = (&mut self.silence, self.service) {

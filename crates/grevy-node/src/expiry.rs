@@ -47,6 +47,8 @@ const EVENT_REST: Duration = Duration::from_nanos(150);
 pub(crate) struct Expiry {
     small: Rest,
     large: Rest,
+    /// Since when this leader hears no quorum.
+    pub alone_since: Option<Time>,
 }
 
 /// The rest of one line after much work.
@@ -93,7 +95,7 @@ impl Batch {
 impl Node {
     /// The time at which [`Node::expire`] has something to do.
     pub(crate) fn next_expiry(&self) -> Option<Time> {
-        let Expiry { small, large } = self.expiry;
+        let Expiry { small, large, .. } = self.expiry;
         let small = self.clock.next_deadline().map(|at| at.max(small.until));
         let large = self.clock.oldest_aside().map(|at| at.max(large.until));
         small.into_iter().chain(large).min()
@@ -112,6 +114,9 @@ impl Node {
         clients: &impl Clients,
         events: impl Fn(SessionId) -> usize,
     ) {
+        if self.waits_for_quorum(now.time, clients) {
+            return;
+        }
         let held = self.wait_for_lost_learner();
         self.reports
             .retain(|link, last| self.peer.serves_learner(*link) || now.time - *last < held);
@@ -132,6 +137,25 @@ impl Node {
                     next
                 })
             });
+    }
+
+    /// Stops both lines while no quorum is heard. No end could be committed, and the clients may be alive at the other servers.
+    fn waits_for_quorum(&mut self, now: Time, clients: &impl Clients) -> bool {
+        let Expiry {
+            small,
+            large,
+            alone_since,
+        } = &mut self.expiry;
+        if !self.peer.hears_quorum(now) {
+            alone_since.get_or_insert(now);
+            small.until = now + self.config.tick / 4;
+            large.until = small.until;
+        } else if let Some(since) = alone_since.take().filter(|since| *since < now) {
+            self.clock
+                .make_up_for(now - since, now, &|client| clients.heard(client));
+            clients.release();
+        }
+        alone_since.is_some()
     }
 
     /// Returns the remainder of a rest; `None` if the rest is over.

@@ -61,6 +61,9 @@ use grevy_zab::{
     Recovered, Written,
 };
 
+/// Number of ticks for which clients wait for a leader.
+const PATIENCE: u32 = 2;
+
 /// Whether the node serves.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Status {
@@ -127,8 +130,8 @@ pub struct Node {
     pub(crate) stopping: Stopping,
     /// Whether service begins once everything committed is applied.
     pub(crate) starting: bool,
-    /// When the server last stopped serving clients.
-    pub(crate) paused_since: Time,
+    /// The time until which clients wait for a leader.
+    pub(crate) held_until: Time,
     pub(crate) pending: Pending,
     pub(crate) queue: VecDeque<Queued>,
     /// The newest transaction that is or was in the queue.
@@ -294,7 +297,7 @@ impl Node {
             service: Service::Paused,
             stopping: Stopping::No,
             starting: false,
-            paused_since: now.time,
+            held_until: now.time + config.tick * PATIENCE,
             pending: Pending::default(),
             queue: VecDeque::new(),
             queued: tree.last_zxid(),
@@ -496,7 +499,7 @@ impl Node {
             leads.then(|| self.reaper.due()),
             self.next_expiry().filter(|_| leads),
             self.local.clock.next_deadline().filter(|_| serves),
-            (self.service == Service::Paused).then(|| self.paused_since + self.patience()),
+            (self.service == Service::Paused).then_some(self.held_until),
             self.pace.next_beat(),
             self.silence_due(),
             self.unanswered.as_ref().map(Unanswered::due),
@@ -521,7 +524,7 @@ impl Node {
 
     /// How long clients wait for a leader before their connections are closed.
     pub(crate) fn patience(&self) -> Duration {
-        self.config.tick * 2
+        self.config.tick * PATIENCE
     }
 
     /// Handles a failed write or sync: nothing more is acknowledged, and this server leaves the

@@ -86,7 +86,7 @@ impl Node {
             self.read_only.looking = None;
             self.note("read-only mode ended".into());
             self.service = Service::Paused;
-            self.paused_since = now;
+            self.held_until = now + self.patience();
             self.outputs.push_back(Output::Service(Service::Paused));
             self.drop_clients();
         }

@@ -44,7 +44,7 @@ impl Node {
         self.unanswered = None;
         if self.service == Service::Open {
             self.service = Service::Paused;
-            self.paused_since = now.time;
+            self.held_until = now.time + self.hold_time(now.time);
             self.local.unserved_since = now.time;
             self.outputs.push_back(Output::Service(Service::Paused));
         }
@@ -56,6 +56,7 @@ impl Node {
     /// Forgets everything that was asked of the last leader, or of this one.
     fn lose_leader(&mut self) {
         self.answered_syncs.clear();
+        self.expiry.alone_since = None;
         self.revalidations.forget_links();
         self.routes.forget_announced();
         self.turns = Turns::default();
@@ -103,10 +104,14 @@ impl Node {
             tree.set_config(text.as_bytes(), Zxid(members.version), now.wall_ms);
         }
         self.rewind_reports();
-        self.expect_ping(now.time);
         let upgrading = self.upgrading(tree);
         let open = timeouts(tree).chain(upgrading);
         let gone = self.clock.restart(open, now.time);
+        if self.peer.leads() && self.has_missed_leader() {
+            self.clock
+                .put_off_all(now.time + self.wait_for_lost_learner());
+        }
+        self.expect_ping(now.time);
         for (session, client) in gone {
             let reason = CloseReason::SessionExpired(session);
             clients.with(client, |c| c.close(reason));

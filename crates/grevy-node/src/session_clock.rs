@@ -340,6 +340,13 @@ impl SessionClock {
         }
     }
 
+    /// Moves all earlier deadlines to `deadline`.
+    pub(crate) fn put_off_all(&mut self, deadline: Time) {
+        for (id, entry) in &mut self.sessions {
+            entry.put_off(*id, deadline, &mut self.deadlines);
+        }
+    }
+
     /// Adds `time` to the deadlines of the sessions that the learner behind `link` has reported last.
     pub(crate) fn put_off_reported_by(&mut self, link: LinkId, time: Duration) {
         for (id, entry) in &mut self.sessions {

@@ -401,7 +401,7 @@ impl Node {
         self.keep_pace(now);
         self.look_at_silence(now.time, clients);
         self.wait_for_watchers(now, clients);
-        if self.service == Service::Paused && now.time >= self.paused_since + self.patience() {
+        if self.service == Service::Paused && now.time >= self.held_until {
             self.close_service();
         }
         if self.read_only_due().is_some_and(|due| now.time >= due) {

@@ -75,3 +75,48 @@ fn an_observer_leaves_a_follower_that_is_cut_off() {
     assert!(lasts(&mut cluster, OBSERVER, client, 20));
     assert!(cluster.knows_session(leader, session));
 }
+
+#[test]
+fn a_leader_that_hears_no_quorum_ends_no_session() {
+    let (mut cluster, [leader, ..]) = started(|it| it.sync_limit = 60);
+    let [(client, live), (_, dead)] = [(); 2].map(|()| open(&mut cluster, leader, 2));
+    cluster.disconnect(leader, client);
+    cluster.held_up.extend((0..4).map(|from| (from, leader)));
+    cluster.run_for(10 * TICK);
+    cluster.held_up.clear();
+    cluster.run_for(TICK);
+    let client = cluster.resume(leader, live);
+    assert_eq!(cluster.session(leader, client), Some(live));
+    cluster.run_for(5 * TICK / 2);
+    assert!(!cluster.knows_session(leader, dead));
+}
+
+#[test]
+fn a_server_that_was_cut_off_holds_its_clients_only_briefly() {
+    for leads in [false, true] {
+        let (mut cluster, [leader, follower, _]) = started(|it| it.sync_limit = 60);
+        let at = if leads { leader } else { follower };
+        let (client, _) = open(&mut cluster, at, 20);
+        cluster.held_up.extend((0..4).map(|from| (from, at)));
+        assert!(lasts(&mut cluster, at, client, 5));
+        cluster.isolate(at, true);
+        cluster.run_for(3 * TICK / 4);
+        assert_eq!(cluster.session(at, client), None, "{leads}");
+    }
+}
+
+#[test]
+fn short_sessions_outlast_the_hold_of_a_leader_that_fell_silent() {
+    let (mut cluster, [old, follower, _]) = started(|it| it.sync_limit = 60);
+    let (client, session) = open(&mut cluster, old, 2);
+    cluster.held_up.extend((0..4).map(|to| (old, to)));
+    assert!(lasts(&mut cluster, old, client, 5));
+    cluster.isolate(old, true);
+    cluster.kill(old);
+    cluster.run_within("a leader", TICK, |it| it.leader().is_some());
+    let is_open = [5 * TICK / 2, TICK].map(|time| {
+        cluster.run_for(time);
+        cluster.knows_session(follower, session)
+    });
+    assert_eq!(is_open, [true, false]);
+}

@@ -70,9 +70,12 @@ const LONGEST_SILENCE: Duration = Duration::from_secs(2 * 32_767);
 /// If the system refuses.
 pub fn probe(stream: &TcpStream, silence: Duration) -> io::Result<Duration> {
     let silence = silence.clamp(SHORTEST_SILENCE, LONGEST_SILENCE);
+    // The system drops parts of seconds, and would give up before the other end does.
+    let seconds = (silence + Duration::from_millis(999)).as_secs();
+    let interval = (seconds / 2).div_ceil(PROBES.into());
     let probes = TcpKeepalive::new()
-        .with_time(silence / 2)
-        .with_interval(silence / 2 / PROBES)
+        .with_time(Duration::from_secs(seconds - interval * u64::from(PROBES)))
+        .with_interval(Duration::from_secs(interval))
         .with_retries(PROBES);
     SockRef::from(stream).set_tcp_keepalive(&probes)?;
     Ok(silence)
@@ -169,6 +172,9 @@ mod tests {
         for (seconds, expected) in [(1, 6), (10, 10), (90_000, 65_534)] {
             let silence = probe(&stream, Duration::from_secs(seconds)).unwrap();
             assert_eq!(silence.as_secs(), expected);
+            let socket = SockRef::from(&stream);
+            let probing = socket.tcp_keepalive_interval().unwrap() * PROBES;
+            assert_eq!(socket.tcp_keepalive_time().unwrap() + probing, silence);
         }
     }
 

@@ -613,6 +613,23 @@ impl Leader {
         self.check_quorum(common, now)
     }
 
+    /// Whether a quorum has been heard within the last three intervals of pings.
+    pub fn hears_quorum(&self, common: &Common, now: Time) -> bool {
+        let least = now + common.silence().saturating_sub(common.ping_interval() * 3);
+        let is_heard = |server| {
+            let mut links = self.links.values();
+            server == common.me || links.any(|it| it.server == Some(server) && it.deadline >= least)
+        };
+        common.members.committed().quorum.is_quorum(is_heard)
+    }
+
+    /// Counts the living voters at once if a quorum has been silent. The others are about to elect another leader.
+    pub fn check_if_silent(&mut self, common: &Common, now: Time) {
+        if self.is_established() && !self.hears_quorum(common, now) {
+            (self.next_ping, self.checks_next) = (now, true);
+        }
+    }
+
     /// Ends the role if too few voters are alive. Those of a proposed configuration have `initLimit` to join.
     fn check_quorum(&self, common: &Common, now: Time) -> Result<(), RoleEnded> {
         let with_grace = |grace: Duration| -> BTreeSet<ServerId> {

@@ -38,6 +38,11 @@ impl Peer {
         leader.propose(&mut self.common, now, zxid, entry, configuration)
     }
 
+    /// Whether this server leads, and has lately heard a quorum.
+    pub fn hears_quorum(&self, now: Time) -> bool {
+        matches!(&self.role, Role::Leading(leader) if leader.hears_quorum(&self.common, now))
+    }
+
     /// Whether the epoch's zxids are used up, so that nothing more can be proposed.
     pub fn is_exhausted(&self) -> bool {
         matches!(&self.role, Role::Leading(leader) if leader.is_exhausted(&self.common))

@@ -193,7 +193,10 @@ impl Peer {
         self.parked.remove(&link);
         self.parked_observers.remove(&link);
         match &mut self.role {
-            Role::Leading(leader) => leader.link_lost(link),
+            Role::Leading(leader) => {
+                leader.check_if_silent(&self.common, now);
+                leader.link_lost(link);
+            }
             Role::Learning(learner) if learner.link() == Some(link) => {
                 // A quick end is no failure: the other server may have changed its vote.
                 if learner.is_unanswered() && now - self.found_at >= self.common.agreement() / 2 {
