@@ -144,7 +144,10 @@ impl Leader {
                     // older than the epoch.
                     let may_lack = |past: &Past| past.holds == Holds::Remains;
                     let may_lack = common.pasts.get(&server).is_some_and(may_lack);
-                    let accepted = match may_lack || common.has_undisputed_data() {
+                    let is_same = |past: &Past| past.is_written() && common.covers(past);
+                    let is_witness = info.accepted_epoch >= self.began_with.0
+                        && common.pasts.get(&server).is_some_and(is_same);
+                    let accepted = match may_lack || !is_witness && common.has_undisputed_data() {
                         true => Epoch(0),
                         false => info.accepted_epoch,
                     };

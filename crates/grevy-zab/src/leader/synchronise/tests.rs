@@ -360,3 +360,17 @@ fn a_snapshot_that_no_learner_waits_for_keeps_no_transactions_in_memory() {
     outputs(&mut peer);
     assert_ne!(answer(&mut peer, LinkId(4), at(9, 1)), Some("DIFF"));
 }
+
+/// Both others have promised the leader's epoch, and never entered it.
+#[test]
+fn promises_of_voters_with_the_same_history_prove_an_epoch() {
+    let mut peer = member_of(2, at(1, 3), at(1, 7), Epoch(9));
+    elect(&mut peer, 1);
+    let mut past = crate::past::Past::default();
+    (past.holds, past.epoch) = (crate::past::Holds::Data, 5);
+    (past.origin.number, peer.common.number) = (98, 98);
+    let others = [1, 3].map(|id| (grevy_proto::ServerId(id), past.clone()));
+    peer.common.pasts.extend(others);
+    let mut peer = leader_after(peer, Epoch(9));
+    assert_eq!(answer(&mut peer, LinkId(3), at(5, 2)), Some("SNAP"));
+}
