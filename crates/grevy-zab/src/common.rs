@@ -249,7 +249,7 @@ impl Common {
         // that this server has never been in.
         let is_of_this_history = !self.has_nothing()
             && (!self.keeps_own_data() || committed.version <= self.history.last().0);
-        is_of_this_history && (is_newer || may_change)
+        is_of_this_history && self.origin().departure().is_none() && (is_newer || may_change)
     }
 
     /// Notes, before a leader enters its epoch, who is about to get the history. Until others have taken over the history, that

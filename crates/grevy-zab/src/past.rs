@@ -167,7 +167,16 @@ impl Past {
         let Origin { number, voters, .. } = &self.origin;
         let is_shared = voters.as_ref().map_or(*number != 0, |it| !it.is_one());
         let departure = other.origin.departure();
-        self.holds == Holds::Data && is_shared && departure.is_some() && self.end > departure
+        let was_member = is_shared || self.origin.departure().is_some();
+        self.holds == Holds::Data
+            && was_member
+            && departure.is_some()
+            && self.shared_end() > departure
+    }
+
+    /// The last transaction that can be an ensemble's.
+    pub fn shared_end(&self) -> Option<Zxid> {
+        self.origin.departure().or(self.end)
     }
 
     /// Whether this history has data behind the end of `blank`, into which no client has written. Up
@@ -332,5 +341,17 @@ mod tests {
         ] {
             assert_eq!(Past::parse(text), None, "{text}");
         }
+    }
+
+    #[test]
+    fn the_member_that_left_later_went_on_without_the_other() {
+        let origin: Origin = "0 1/1".parse().unwrap();
+        let [early, late] = [(5, 9), (6, 7)].map(|(departure, end)| Past {
+            holds: Holds::Data,
+            end: Some(Zxid(end)),
+            origin: origin.clone().with_departure(Some(Zxid(departure))),
+            ..Past::default()
+        });
+        assert!(late.went_on_without(&early) && !early.went_on_without(&late));
     }
 }

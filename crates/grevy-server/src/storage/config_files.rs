@@ -102,10 +102,16 @@ impl ConfigFiles {
 
     /// Repeats a failed change, unless the main file was edited since. An operator may have written other server lines.
     pub(super) fn retry(&mut self) {
-        let is_untouched = |it: &Unwritten| fs::read(&self.main).ok() == it.settings;
-        let Some(mut change) = self.unwritten.take().filter(is_untouched) else {
+        let Some(mut change) = self.unwritten.take() else {
             return;
         };
+        let both = fs::read(&self.main).ok().zip(change.settings.as_ref());
+        if both.is_some_and(|(now, before)| now != *before) {
+            return warn!(
+                "{} was edited, so this server no longer tries to update it; check that it names the right members",
+                self.main.display()
+            );
+        }
         if self
             .update(&change.committed, change.proposed.as_ref())
             .is_ok()

@@ -105,10 +105,7 @@ impl Election {
     fn is_disputed(&self, own: &Past, past: &Past) -> bool {
         let outweighs = |ensemble: &Past, alone: &Past| {
             // Transactions that too few servers have were never acknowledged.
-            let lacks_them = |it: &Past| {
-                it.origin.departure().is_some()
-                    || it.is_written() && it.end <= alone.origin.departure()
-            };
+            let lacks_them = |it: &Past| it.is_written() && it.shared_end() <= alone.shared_end();
             let may_have = |server| !self.past_of(server).is_some_and(lacks_them);
             ensemble.went_on_without(alone)
                 && self.memberships.committed().quorum.is_quorum(may_have)

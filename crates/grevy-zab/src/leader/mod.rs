@@ -56,6 +56,8 @@ pub(crate) struct Leader {
     epoch: Epoch,
     /// End of this server's history when it began to lead. Servers that count must not have more.
     began_with: (Epoch, Zxid),
+    /// The last transaction that this server shared with its ensemble, if it has run alone since.
+    departure: Option<Zxid>,
     /// Whether it may lead with that history.
     claim: Claim,
     /// Whether the claim has been found [unopposed](Claim::is_unopposed).
@@ -138,6 +140,7 @@ impl Leader {
             phase: Phase::Discovery,
             deadline: now + common.agreement(),
             began: now,
+            departure: common.origin().departure(),
             electors,
             // Without a next epoch, it never gets beyond the first phase.
             epoch: (common.epochs.accepted.next().unwrap_or(Epoch::MAX)).max(common.least_epoch),
@@ -175,6 +178,7 @@ impl Leader {
             phase: Phase::Broadcast,
             deadline: Time(0),
             began: Time(0),
+            departure: None,
             electors: BTreeSet::new(),
             epoch: last.epoch(),
             began_with: (last.epoch(), last),

@@ -35,7 +35,10 @@ impl Leader {
             return self.hang_up(common, link, text);
         }
         let takes_back = self.phase < Phase::Broadcast && last > common.history.committed();
-        let plan = match common.always_snapshot && !takes_back {
+        // The learner's last zxids stand for other transactions than here.
+        let has_parted =
+            self.departure.is_some_and(|shared| shared < last) && last.epoch() < self.epoch;
+        let plan = match (common.always_snapshot || has_parted) && !takes_back {
             true => Plan::Snapshot,
             false => plan(&common.history, end, last, common.read_log),
         };

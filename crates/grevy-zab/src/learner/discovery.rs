@@ -134,14 +134,9 @@ impl Learner {
     }
 
     pub(super) fn accept(&mut self, common: &mut Common, current_epoch: Option<Epoch>) {
-        // Data that was written while this server or its leader ran alone may differ in spite of
+        // Data that was written while this server ran alone may differ from the leader's in spite of
         // equal zxids. So the server asks for a snapshot.
-        let departure = common
-            .pasts
-            .get(&self.leader)
-            .and_then(|it| it.origin.departure());
-        let has_parted = departure.is_some_and(|shared| shared < common.history.last());
-        let is_in_doubt = common.distrusted || common.keeps_own_data() || has_parted;
+        let is_in_doubt = common.distrusted || common.keeps_own_data();
         let understates = is_in_doubt && self.may_understate(common, current_epoch);
         let last_zxid = match common.makes_way || understates {
             true => Zxid::ZERO,

@@ -374,3 +374,23 @@ fn promises_of_voters_with_the_same_history_prove_an_epoch() {
     let mut peer = leader_after(peer, Epoch(9));
     assert_eq!(answer(&mut peer, LinkId(3), at(5, 2)), Some("SNAP"));
 }
+
+#[test]
+fn a_leader_that_ran_alone_sends_a_snapshot_to_those_that_went_further() {
+    for (last, expected) in [(at(1, 5), false), (at(1, 6), true)] {
+        // The members have changed in the same epoch.
+        let mut peer = crate::testing::agreed_member(at(1, 3), at(1, 7));
+        let origin: crate::Origin = "0 1/1".parse().unwrap();
+        peer.common.voters = origin.with_departure(Some(at(1, 5))).voters;
+        assert!(!peer.common.knows_newer_voters());
+        elect(&mut peer, 2);
+        introduce_from(&mut peer, Time(0), LinkId(2), 2, 1);
+        save(&mut peer);
+        let accepted = Packet::AckEpoch {
+            last_zxid: last,
+            current_epoch: Some(Epoch(1)),
+        };
+        peer.handle_packet(Time(0), LinkId(2), accepted);
+        assert_eq!(save(&mut peer).contains(&Output::TakeSnapshot), expected);
+    }
+}
