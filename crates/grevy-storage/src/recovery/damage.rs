@@ -363,7 +363,7 @@ impl fmt::Display for RecoveryError {
             Self::NoLog { dir } => write!(
                 f,
                 "there is a snapshot, but no log in {}, where this server had kept one: mount the \
-                 volume of dataLogDir, or correct that setting. If the log is lost: {REMEDY}; {ACCEPT}",
+                 volume of dataLogDir, or correct that setting. If the log is lost, or {MARK_FILE} is damaged: {REMEDY}; {ACCEPT}",
                 dir.display()
             ),
             Self::LogElsewhere { path, dir, last } => {
