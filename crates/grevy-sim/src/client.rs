@@ -236,7 +236,7 @@ impl Client {
         ctx.options.speaks_keeper && self.number.is_multiple_of(2)
     }
 
-    fn is_at_linearizable_port(&self, ctx: &Context) -> bool {
+    pub(crate) fn is_at_linearizable_port(&self, ctx: &Context) -> bool {
         let live = self.connection.as_ref();
         live.is_some_and(|live| ctx.history.connections[live.conversation].is_linearizable)
     }
@@ -631,7 +631,7 @@ impl Client {
     }
 
     /// Closes the current link. `silently`: the server is not told.
-    fn drop_link(&mut self, ctx: &mut Context, silently: bool) {
+    pub(crate) fn drop_link(&mut self, ctx: &mut Context, silently: bool) {
         let now = ctx.schedule.now();
         let Some(live) = self.connection.take() else {
             return;

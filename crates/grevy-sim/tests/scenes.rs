@@ -274,36 +274,36 @@ fn a_rolling_restart_fails_no_request() {
     assert!(found);
 }
 
-fn check_deaf_servers(deafness: Deafness, bug: Bug) {
+fn check_deaf_servers(deafness: Deafness, bug: Bug, property: &str) {
     for seed in 1..=SEEDS {
         let outcome = deaf_servers(seed, deafness, None);
         assert!(outcome.violations.is_empty(), "{}", outcome.failure());
     }
     let found = (1..=SEEDS).any(|seed| {
         let outcome = deaf_servers(seed, deafness, Some(bug));
-        outcome.violations.iter().any(|v| v.property == "P17")
+        outcome.violations.iter().any(|v| v.property == property)
     });
     assert!(found);
 }
 
 #[test]
 fn a_frozen_leader_ends_no_session_of_a_live_client() {
-    check_deaf_servers(Deafness::FrozenLeader, Bug::ForgetsPauses);
+    check_deaf_servers(Deafness::FrozenLeader, Bug::ForgetsPauses, "P17");
 }
 
 #[test]
 fn starved_workers_end_no_session_of_a_live_client() {
-    check_deaf_servers(Deafness::StarvedWorkers, Bug::OverlooksUnread);
+    check_deaf_servers(Deafness::StarvedWorkers, Bug::OverlooksUnread, "P17");
 }
 
 #[test]
 fn a_slow_learner_ends_no_session_of_a_live_client() {
-    check_deaf_servers(Deafness::SlowLearner, Bug::EndsUnasked);
+    check_deaf_servers(Deafness::SlowLearner, Bug::EndsUnasked, "P17");
 }
 
 #[test]
 fn narrow_links_end_no_session_of_a_live_client() {
-    check_deaf_servers(Deafness::NarrowLinks, Bug::AwaitsWholePackets);
+    check_deaf_servers(Deafness::NarrowLinks, Bug::AwaitsWholePackets, "L2");
 }
 
 #[test]

@@ -35,6 +35,12 @@ pub fn deaf_servers(seed: u64, deafness: Deafness, bug: Option<Bug>) -> Outcome 
     let mut options = options(seed, bug);
     options.timeout_ticks = TIMEOUT_TICKS;
     if let Some(ensemble) = &mut options.ensemble {
+        // A leader that hears no quorum ends no session anyway, so some runs have only one voter.
+        (ensemble.voters, ensemble.observers) = match (deafness, seed % 2) {
+            (Deafness::FrozenLeader, 0) => (1, 0),
+            (Deafness::NarrowLinks, 0) => (1, 2),
+            _ => (3, 0),
+        };
         ensemble.sync_ticks = match deafness {
             Deafness::NarrowLinks => 40,
             _ => 20,
@@ -75,7 +81,15 @@ pub fn deaf_servers(seed: u64, deafness: Deafness, bug: Option<Bug>) -> Outcome 
                             .narrow(*link, End::Client, until + 2 * DEAF);
                     }
                 }
+                let before = world.ctx.counts.of("connections accepted");
                 world.run_for(2 * DEAF);
+                // A learner that takes itself for cut off saves the sessions, but sends their clients away.
+                if world.ctx.counts.of("connections accepted") > before {
+                    world
+                        .ctx
+                        .history
+                        .violate("L2", "a live client has lost its connection".into());
+                }
             }
         }
         world.run_for(DEAF + Duration::from_secs(4));
