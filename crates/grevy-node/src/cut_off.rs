@@ -22,13 +22,12 @@ const GRACE: u32 = 5;
 /// A time in which this learner has heard nothing from its leader.
 #[derive(Debug)]
 pub(crate) struct Silence {
-    /// The time of the last report.
-    since: Time,
     next_look: Time,
     looks: u32,
     /// The leader, and the voters that may still hear the leader.
-    content: BTreeSet<ServerId>,
-    is_logged: bool,
+    with_leader: BTreeSet<ServerId>,
+    /// Whether this learner has counted as cut off at any look.
+    was_cut_off: bool,
 }
 
 impl Node {
@@ -51,7 +50,7 @@ impl Node {
             .expiry
             .alone_since
             .is_some_and(|since| now - since > self.config.tick);
-        match was_alone || self.silence.as_ref().is_some_and(|it| it.is_logged) {
+        match was_alone || self.silence.as_ref().is_some_and(|it| it.was_cut_off) {
             true => self.config.tick / 2,
             false => self.patience(),
         }
@@ -63,9 +62,9 @@ impl Node {
     }
 
     /// Notes a message on the election port. A voter that hears its leader sends none unasked.
-    pub(crate) fn note_discontent(&mut self, from: ServerId) {
+    pub(crate) fn note_election_message(&mut self, from: ServerId) {
         if let (Some(silence), Service::Open) = (&mut self.silence, self.service) {
-            silence.content.remove(&from);
+            silence.with_leader.remove(&from);
         }
     }
 
@@ -74,34 +73,32 @@ impl Node {
         if self.silence_due().is_none_or(|due| now < due) {
             return;
         }
-        let since = self.ping_overdue.before(self.ping_patience());
+        let lasted = now - self.ping_overdue.before(self.ping_patience());
         let silence = self.silence.get_or_insert_with(|| Silence {
-            since,
             next_look: now,
             looks: 0,
-            content: self
+            with_leader: self
                 .peer
                 .grevy_neighbours()
                 .chain(self.peer.direct_leader())
                 .collect(),
-            is_logged: false,
+            was_cut_off: false,
         });
         silence.next_look = now + (self.peer.ping_interval() / LOOKS).max(Duration::from_millis(1));
         // The leader's pings may wait behind watch events here. The leader knows that, and keeps the sessions.
         if self.service == Service::Open && self.slow_watchers.next_beat().is_none() {
             silence.looks += 1;
-            silence.content.extend(self.peer.lost_with_leader());
+            silence.with_leader.extend(self.peer.lost_with_leader());
             self.peer.tell_of_silence();
         }
-        let lasted = now - silence.since;
         let goes_on = self
             .peer
             .members()
-            .is_quorum(|it| silence.content.contains(&it));
+            .is_quorum(|it| silence.with_leader.contains(&it));
         if silence.looks <= GRACE || !goes_on || lasted < self.config.tick * 3 / 2 {
             return;
         }
-        if !core::mem::replace(&mut silence.is_logged, true) {
+        if !core::mem::replace(&mut silence.was_cut_off, true) {
             self.note(format!(
                 "the leader has been silent for {} ms, and may go on without this server. Clients are disconnected before \
                  their sessions can expire, so that they try other servers. Check this server's network",

@@ -177,12 +177,17 @@ fn end_with_lost_disk(world: &mut World, [whole, emptied, lagging]: [usize; 3]) 
     stop(world, whole);
     stop(world, emptied);
     world.servers[emptied].empty_disk(&mut world.ctx);
-    for server in [emptied, lagging] {
+    end_without_third(world, [emptied, lagging]);
+}
+
+/// Starts two servers that may lack something, and checks that they elect nobody. Then ends the run.
+pub(super) fn end_without_third(world: &mut World, servers: [usize; 2]) {
+    for server in servers {
         restart(world, server);
     }
     world.run_for(Duration::from_secs(6));
     if leader(world).is_some() && world.ctx.history.violations.is_empty() {
-        let what = "an empty server and a lagging one go on without the third".into();
+        let what = "two servers that may lack something go on without the third".into();
         return world.ctx.history.violate("P30", what);
     }
     world.end();

@@ -1,6 +1,6 @@
 //! Scenes of servers that are restored from copies, which may lack what the originals acknowledged.
 
-use super::growth::{await_service, leader};
+use super::growth::{await_service, end_without_third};
 use super::{options, restart, stop};
 use crate::planted::Bug;
 use crate::run::{Outcome, play};
@@ -62,14 +62,6 @@ pub fn restored_and_down(seed: u64, from: RestoredFrom, bug: Option<Bug>) -> Out
             }
             RestoredFrom::Running => world.servers[restored].disk = copy,
         }
-        for server in [restored, lagging] {
-            restart(world, server);
-        }
-        world.run_for(Duration::from_secs(6));
-        if leader(world).is_some() && world.ctx.history.violations.is_empty() {
-            let what = "two servers that may lack something go on without the third".into();
-            return world.ctx.history.violate("P30", what);
-        }
-        world.end();
+        end_without_third(world, [restored, lagging]);
     })
 }
