@@ -619,10 +619,10 @@ impl Leader {
 
     /// Whether a quorum has been heard within the last three intervals of pings.
     pub fn hears_quorum(&self, common: &Common, now: Time) -> bool {
-        let least = now + common.silence().saturating_sub(common.ping_interval() * 3);
+        let least = now.before(common.silence().min(common.ping_interval() * 3));
         let is_heard = |server| {
             let mut links = self.links.values();
-            server == common.me || links.any(|it| it.server == Some(server) && it.deadline >= least)
+            server == common.me || links.any(|it| it.server == Some(server) && it.heard_at >= least)
         };
         common.members.committed().quorum.is_quorum(is_heard)
     }

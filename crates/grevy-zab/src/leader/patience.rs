@@ -167,7 +167,7 @@ impl Leader {
         let timeout = common.silence();
         let waits = |progress: &Progress| progress.stage == Stage::Synchronised;
         for (&link, progress) in self.links.iter_mut().filter(|(_, it)| waits(it)) {
-            progress.deadline = now + timeout;
+            progress.keep_alive(now, timeout);
             common.output(Output::LinkTimeout { link, timeout });
         }
     }
@@ -270,6 +270,15 @@ mod tests {
         peer.handle_packet(Time(0), joiner, accepted);
         peer.link_lost(Time(0), LINK);
         assert_eq!(gives_up(&mut peer, 1..=35), Some(14));
+    }
+
+    #[test]
+    fn a_silent_joiner_does_not_count_as_heard() {
+        let mut peer = with_one_learner(at(1, 7));
+        peer.handle_packet(Time(0), LINK, Packet::Ack(at(2, 0)));
+        introduce(&mut peer, Time(0), LinkId(3), 3);
+        assert!(peer.hears_quorum(second(1)));
+        assert!(!peer.hears_quorum(second(2)));
     }
 
     #[test]

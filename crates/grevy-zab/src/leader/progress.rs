@@ -70,6 +70,8 @@ pub(crate) struct Progress {
     missed_bytes: usize,
     /// Until when it counts as alive.
     pub deadline: Time,
+    /// The last sign of life.
+    pub heard_at: Time,
     /// The time at which it connected.
     pub came: Time,
     /// The last sign that a long transfer or the learner's load advances.
@@ -106,6 +108,7 @@ impl Progress {
             transfer: None,
             missed_bytes: 0,
             deadline: now + grace,
+            heard_at: now,
             came: now,
             advanced: None,
             oldest: None,
@@ -157,6 +160,7 @@ impl Progress {
 
     /// Lets the learner be silent for `silence` from now on.
     pub fn keep_alive(&mut self, now: Time, silence: Duration) {
+        self.heard_at = now;
         self.deadline = self.deadline.max(now + silence);
     }
 
