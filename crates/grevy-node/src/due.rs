@@ -62,6 +62,10 @@ impl Node {
         watches: &impl Watches,
         clients: &impl Clients,
     ) {
+        // Earlier requests may still be in the queue, from this server's time as leader.
+        if self.starting || self.peer.hands_over() {
+            return;
+        }
         loop {
             self.release_held(now, tree, session);
             let Some(waiting) = self.forwarding.take_refusal(session) else {

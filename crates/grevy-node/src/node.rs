@@ -517,9 +517,9 @@ impl Node {
         self.decides_writes() && !self.is_stopping()
     }
 
-    /// Whether this server leads and serves, so that it decides its clients' writes itself.
+    /// Whether this server leads and serves, so that it decides its clients' writes itself. Otherwise these wait for another leader.
     pub(crate) fn decides_writes(&self) -> bool {
-        self.peer.leads() && self.service == Service::Open
+        self.peer.leads() && self.service == Service::Open && !self.peer.hands_over()
     }
 
     /// How long clients wait for a leader before their connections are closed.

@@ -56,7 +56,7 @@ impl Node {
                 return self.refuse(client, waiting.request, code);
             }
         }
-        if !self.peer.leads() {
+        if !self.decides_writes() {
             return self.send_or_hold(tree, waiting);
         }
         waiting.suit_leader(self.peer.confirms_syncs());

@@ -433,3 +433,30 @@ fn a_voter_that_is_about_to_get_a_weight_votes_for_another() {
     cluster.stuck.clear();
     cluster.run_until("another leader", SECONDS, |c| c.leader().is_some());
 }
+
+#[test]
+fn clients_of_a_leader_that_loses_its_vote_get_all_answers_in_order() {
+    for seed in 1..10 {
+        let (mut cluster, leader, operator) = growing(0, seed);
+        let client = cluster.connect(leader);
+        cluster.finish_all();
+        let before = ["/a", "/b"].map(|path| cluster.create(leader, client, path));
+        let line = voters(&[leader]).replace("participant", "observer");
+        join(&mut cluster, leader, operator, &line);
+        let malformed = cluster.request(leader, client, OpCode::Sync, &[]);
+        let behind = [
+            cluster.create(leader, client, "/c"),
+            cluster.sync(leader, client),
+        ];
+        let newcomer = cluster.connect(leader);
+        cluster.run_until("the leader observes", SECONDS, |c| {
+            matches!(c.part(leader), Some(Part::Observing { .. }))
+        });
+        cluster.finish_all();
+        let [before, behind] = [before, behind].map(|all| all.map(|xid| (xid, ErrorCode::Ok)));
+        let refused = [(malformed, ErrorCode::MarshallingError)];
+        let expected = [&before[..], &refused, &behind].concat();
+        assert_eq!(cluster.replies(leader, client), expected);
+        assert!(cluster.session(leader, newcomer).is_some());
+    }
+}

@@ -311,6 +311,12 @@ impl Leader {
         }
     }
 
+    /// Whether the proposed reconfiguration will name another leader.
+    pub fn hands_over(&self, common: &Common) -> bool {
+        let next = self.reconfiguration.as_ref();
+        next.is_some_and(|(_, next)| self.designated(common, next) != common.me)
+    }
+
     /// Returns the leader for `membership`: this server, if it still votes there and learners reach
     /// it at the same place; otherwise the voter with the longest history.
     fn designated(&self, common: &Common, membership: &EnsembleMembers) -> ServerId {

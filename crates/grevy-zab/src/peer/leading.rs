@@ -43,6 +43,11 @@ impl Peer {
         matches!(&self.role, Role::Leading(leader) if leader.hears_quorum(&self.common, now))
     }
 
+    /// Whether this server leads only until a proposed reconfiguration is committed. Later proposals would reach no learner.
+    pub fn hands_over(&self) -> bool {
+        matches!(&self.role, Role::Leading(leader) if leader.hands_over(&self.common))
+    }
+
     /// Whether the epoch's zxids are used up, so that nothing more can be proposed.
     pub fn is_exhausted(&self) -> bool {
         matches!(&self.role, Role::Leading(leader) if leader.is_exhausted(&self.common))
