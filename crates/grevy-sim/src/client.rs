@@ -28,6 +28,8 @@ pub struct Client {
     session: i64,
     password: Vec<u8>,
     timeout_ms: i32,
+    /// Longest time between two turns, in µs. A fifth of the session's timeout is always a limit.
+    pub(crate) longest_rest: u64,
     last_zxid: i64,
     next_xid: i32,
     /// First request number on each connection, if this client restarts its count like some
@@ -89,6 +91,7 @@ impl Client {
             session: 0,
             password: vec![0; 16],
             timeout_ms: 0,
+            longest_rest: u64::MAX,
             last_zxid: 0,
             next_xid,
             first_xid: dice.one_in(2).then_some(next_xid),
@@ -127,7 +130,8 @@ impl Client {
         let next = self
             .random
             .around(pace)
-            .clamp(50, timeout.as_micros() as u64 / 5);
+            .clamp(50, timeout.as_micros() as u64 / 5)
+            .min(self.longest_rest);
         ctx.schedule.after_micros(next, Event::Wake(self.number));
         if now < self.asleep_until {
             return;

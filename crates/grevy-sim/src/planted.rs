@@ -108,6 +108,10 @@ pub enum Bug {
     ForgetsRoutes,
     /// Takes an old sign of life for a new one, when a learner reports it late.
     ForgetsAges,
+    /// Does not note at which transaction a member began to run alone.
+    ForgetsDeparture,
+    /// Takes the silence of its leader for a long packet, and so keeps its clients while it is cut off.
+    KeepsStranded,
 }
 
 impl Bug {
@@ -163,6 +167,8 @@ impl Bug {
         Self::AwaitsWholePackets,
         Self::ForgetsRoutes,
         Self::ForgetsAges,
+        Self::ForgetsDeparture,
+        Self::KeepsStranded,
     ];
 
     /// Returns the name for the command line.

@@ -1,6 +1,7 @@
 //! Scenes of ensembles, with chosen events instead of random faults. In some of these scenes,
 //! ZooKeeper loses acknowledged writes.
 
+mod alone;
 mod aside;
 mod bare;
 mod cut_off;
@@ -22,6 +23,7 @@ mod strange;
 mod turmoil;
 mod unknown_epoch;
 
+pub use alone::member_ran_alone;
 pub use aside::{lagging, with_other_data};
 pub use bare::{Absence, bare_quorum, frozen_before_newleader};
 pub use cut_off::leader_cut_off;
@@ -42,7 +44,7 @@ pub use restored::{RestoredFrom, all_restored, restored_and_down};
 pub use room::full_together;
 pub use routes::{Sessions, changing_masters};
 pub use sessions::{Deafness, deaf_servers};
-pub use stranded::stranded_clients;
+pub use stranded::{stranded_clients, stranded_clients_with};
 pub use strange::emptied_beside_strange_data;
 pub use turmoil::turmoil;
 pub use unknown_epoch::unknown_epoch;

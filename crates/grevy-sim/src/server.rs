@@ -52,6 +52,7 @@ use grevy_tree::watch::WatchTable;
 use grevy_tree::{Tree, TreeConfig};
 use grevy_zab::Memberships;
 use log_thread::LogThread;
+pub(crate) use log_thread::save_origin;
 use quorum::QuorumLink;
 use receive::Received;
 use snapshots::SnapshotThread;
@@ -434,6 +435,7 @@ impl Server {
         let next = tick - ctx.schedule.now().0 % tick;
         match ctx.options.bug {
             Some(Bug::ExpiresEarly) if self.random.one_in(20) => self.expire_early(ctx),
+            Some(Bug::KeepsStranded) => self.imagine_leader(ctx),
             Some(Bug::EndsUnasked) => self.report_for_learners(ctx),
             _ => {}
         }

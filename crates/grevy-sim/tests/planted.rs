@@ -291,6 +291,8 @@ fn every_bug_of_an_ensemble_is_found() {
         &Bug::AwaitsWholePackets,
         &Bug::ForgetsRoutes,
         &Bug::ForgetsAges,
+        &Bug::ForgetsDeparture,
+        &Bug::KeepsStranded,
     ];
     assert_eq!(missing, elsewhere);
 }

@@ -7,9 +7,10 @@ use grevy_sim::scenes::{
     changing_masters, counter_runs_out, deaf_servers, dying_clients, emptied_after_growth,
     emptied_and_down, emptied_beside_strange_data, frozen_before_newleader, full_together,
     heir_that_stands_still, held_lock, interrupted_elections, java_learners, lagging,
-    lagging_and_damaged, leader_cut_off, leader_removed, lost_for_good, one_becomes_three,
-    passing_data, restored_and_down, restored_while_running, rolling_restart, stranded_clients,
-    turmoil, two_emptied, unknown_epoch, unreachable_heir, vote_given_back, with_other_data,
+    lagging_and_damaged, leader_cut_off, leader_removed, lost_for_good, member_ran_alone,
+    one_becomes_three, passing_data, restored_and_down, restored_while_running, rolling_restart,
+    stranded_clients, stranded_clients_with, turmoil, two_emptied, unknown_epoch, unreachable_heir,
+    vote_given_back, with_other_data,
 };
 use std::time::Duration;
 
@@ -535,4 +536,24 @@ fn sessions_at_observers_outlive_a_frozen_follower() {
         let outcome = stranded_clients(seed, true);
         assert!(outcome.violations.is_empty(), "{}", outcome.failure());
     }
+}
+
+#[test]
+fn a_follower_that_keeps_stranded_clients_is_found() {
+    let mut outcomes =
+        (1..=2 * SEEDS).map(|seed| stranded_clients_with(seed, false, Some(Bug::KeepsStranded)));
+    assert!(outcomes.any(|it| !it.violations.is_empty()));
+}
+
+#[test]
+fn a_member_that_ran_alone_replaces_no_acknowledged_write() {
+    // The later seeds lose connections between the votes.
+    for seed in (1..=4 * SEEDS).chain([20, 26, 162]) {
+        let outcome = member_ran_alone(seed, None);
+        assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+        assert!(outcome.void.is_none(), "{}", outcome.failure());
+    }
+    let mut outcomes =
+        (1..=4 * SEEDS).map(|seed| member_ran_alone(seed, Some(Bug::ForgetsDeparture)));
+    assert!(outcomes.any(|it| !it.violations.is_empty()));
 }

@@ -9,6 +9,7 @@
 //! they have a quorum. Here nobody waits for servers that cannot send one: those that are not
 //! connected, have voted in this round, or have a leader.
 
+mod alone;
 mod answer;
 mod candidate;
 mod config;
@@ -236,8 +237,11 @@ impl Election {
         self.peers.entry(server).or_default().connected = Some(connected);
         if connected {
             self.send(server);
-        } else if self.pasts.remove(&server).is_some() || self.is_in_doubt() {
-            self.reconsider();
+        } else {
+            self.forget_disputed_vote(server);
+            if self.pasts.remove(&server).is_some() || self.is_in_doubt() {
+                self.reconsider();
+            }
         }
         self.decide(now);
     }
@@ -498,7 +502,7 @@ impl Election {
     fn leads(&self, said: &BTreeMap<ServerId, Record>, record: &Record) -> bool {
         let vote = &record.vote;
         if vote.leader == self.candidate.id {
-            return self.counts() && vote.round == self.round();
+            return self.counts() && vote.round == self.round() && !self.has_run_alone(vote.leader);
         }
         said.get(&vote.leader)
             .is_some_and(|leader| leader.state == PeerState::Leading)
@@ -513,8 +517,9 @@ impl Election {
         if self.counts() {
             supporters.insert(self.candidate.id);
         }
-        let is_somebody = self.memberships.is_voter(self.proposal.leader);
-        if !is_somebody || !self.is_quorum(&supporters) {
+        let leader = self.proposal.leader;
+        let may_lead = self.memberships.is_voter(leader) && !self.has_run_alone(leader);
+        if !may_lead || !self.is_quorum(&supporters) {
             self.finalize_at = None;
             return;
         }

@@ -50,7 +50,7 @@ fn step(peer: &Peer) -> &'static str {
     };
     if !peer.members().is_quorum(|server| !is_away(server)) {
         ". Start them, or correct their server.N lines here if they have moved"
-    } else if peer.waits_for().is_empty() && peer.abstains() {
+    } else if peer.waits_for().is_empty() && peer.abstains() && peer.ran_alone().is_empty() {
         ". This server may have lost data, and does not vote until a leader has sent it all data. \
          If it is new, create an empty file named initialize in its dataDir and start it again"
     } else {
@@ -101,6 +101,10 @@ fn state_and_why(peer: &Peer) -> (&'static str, String) {
                     format!("too few servers for a quorum can be reached; it waits for {servers}");
                 return (NONE, why);
             }
+            let alone = peer.ran_alone();
+            if !alone.is_empty() {
+                return (NONE, dispute(&alone, &unreachable));
+            }
             let missing = peer.waits_for();
             if !missing.is_empty() {
                 return (NONE, lost(peer, &missing, &unreachable));
@@ -139,6 +143,20 @@ fn state_and_why(peer: &Peer) -> (&'static str, String) {
             ("", why)
         }
     }
+}
+
+/// Says how to go on after members have run `alone`.
+fn dispute(alone: &BTreeSet<ServerId>, unreachable: &[ServerId]) -> String {
+    let alone = names(alone);
+    let first = match unreachable {
+        [] => "Decide".to_owned(),
+        away => format!("Start {}. If there is still no leader, decide", names(away)),
+    };
+    format!(
+        "{alone} ran alone while others went on, so their data differs. {first} whose data stays. To keep the \
+         ensemble's, empty {alone}. Otherwise empty all servers but the one with the right data. To empty a server, \
+         stop it, move version-2 out of its dataDir and dataLogDir, and start it"
+    )
 }
 
 /// Says for whom a server waits that may have lost data, and how to go on with or without them.

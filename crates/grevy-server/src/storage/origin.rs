@@ -1,6 +1,6 @@
 //! Keeps the origin of the history in the files beside the epochs.
 
-use grevy_proto::{Epoch, Zxid};
+use grevy_proto::Zxid;
 use grevy_storage::Epochs;
 use grevy_storage::epochs::EpochError;
 use grevy_zab::{Origin, Voters};
@@ -8,12 +8,7 @@ use tracing::warn;
 
 /// Returns which history this is, and who had to agree on it.
 pub(crate) fn read(epochs: &Epochs) -> Origin {
-    let origin = epochs
-        .origin()
-        .and_then(|origin| origin.parse::<Origin>().ok());
-    origin
-        .unwrap_or_default()
-        .with_departure(epochs.departure())
+    Origin::from_files(epochs.origin(), epochs.departure())
 }
 
 /// Whether the files say that other servers have this history, too.
@@ -33,11 +28,7 @@ pub(super) fn save_alone(
     origin: Origin,
     last: Zxid,
 ) -> Result<(), EpochError> {
-    let before = read(epochs);
-    if before.voters.as_ref().is_some_and(Voters::is_one) {
-        return save(epochs, &origin.with_departure(before.departure()));
-    }
-    let departure = Some(last).filter(|_| epochs.current() > Epoch(0));
+    let departure = read(epochs).departure_if_alone(epochs.current(), last);
     if departure.is_some() && is_shared(epochs) {
         warn!(
             "this server runs alone, but its data up to zxid {last} is an ensemble's. The other servers do not get \

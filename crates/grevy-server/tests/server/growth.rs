@@ -190,11 +190,10 @@ fn a_member_that_ran_alone_is_not_elected_by_those_that_went_on() {
     (2..=3).for_each(|id| ensemble.stop(id));
     write_alone(&mut ensemble);
     (1..=2).for_each(|id| ensemble.start(id));
-    let has_heard = |node: &grevy_node::Node| {
-        node.peer().history_reports()[0].known != grevy_zab::Known::Unknown
-    };
-    let two = ensemble.get(2);
-    two.wait_until(|| two.parts.driver.look_at_node(has_heard), "the two meet");
+    for server in [1, 2].map(|id| ensemble.get(id)) {
+        let why = "server 1 ran alone while others went on, so their data differs. Start server 3.";
+        server.wait_until(|| server.word(b"srvr").contains(why), "srvr says why");
+    }
     ensemble.start(3);
     ensemble.wait(2);
     assert!(data(&ensemble, 2, "/other").is_some() && data(&ensemble, 2, "/more").is_none());

@@ -4,17 +4,24 @@ use super::options;
 use super::removal::leader;
 use crate::checkers::punctual;
 use crate::partition::{self, Block};
+use crate::planted::Bug;
 use crate::run::{Outcome, play};
 use std::time::Duration;
 
 const TICK: Duration = Duration::from_secs(2);
 /// Length of the trouble, in µs.
 const TROUBLE: u64 = 25_000_000;
+/// Mean wait of the Java client before it tries the next server, in µs.
+const REST: u64 = 500_000;
 
 /// Runs the scene with three voters and two observers. A follower `freezes`, or is cut off from all other servers.
-/// Simulated clients rest for up to a fifth of their timeout between attempts. With a few seeds, that is too slow.
 pub fn stranded_clients(seed: u64, freezes: bool) -> Outcome {
-    let mut options = options(seed, None);
+    stranded_clients_with(seed, freezes, None)
+}
+
+/// Like [`stranded_clients`], with a planted bug.
+pub fn stranded_clients_with(seed: u64, freezes: bool, bug: Option<Bug>) -> Outcome {
+    let mut options = options(seed, bug);
     (options.tick, options.timeout_ticks) = (TICK, 3 + seed % 6);
     options.clients = 10;
     if let Some(ensemble) = &mut options.ensemble {
@@ -23,7 +30,9 @@ pub fn stranded_clients(seed: u64, freezes: bool) -> Outcome {
     play(options, |world| {
         world.ctx.network.calm_down();
         world.run_for(TICK);
-        world.clients.iter_mut().for_each(|it| it.quiet = true);
+        for client in &mut world.clients {
+            (client.quiet, client.longest_rest) = (true, REST);
+        }
         // Sessions that clients have given up end before the trouble.
         let millis = world.random.between(20_000, 22_000);
         world.run_for(Duration::from_millis(millis));

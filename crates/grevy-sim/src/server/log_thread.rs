@@ -14,7 +14,7 @@ use grevy_storage::aside::CopyOutcome;
 use grevy_storage::log::TruncateError;
 use grevy_storage::{DiskError, Epochs, Log, LogError, Replaced, Store};
 use grevy_tree::SnapshotInfo;
-use grevy_zab::{LogEntry, Memberships};
+use grevy_zab::{LogEntry, Memberships, Origin};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -325,13 +325,13 @@ impl Server {
         let Some(run) = &mut self.run else {
             return Ok(());
         };
-        let origin = run.node.peer().origin().to_string();
+        let origin = run.node.peer().origin();
         let Some(epochs) = &mut run.log.epochs else {
             return Ok(());
         };
         let forgets = ctx.options.bug == Some(Bug::ForgetsEpochs);
         if !forgets {
-            epochs.set_origin(&origin).map_err(|e| e.to_string())?;
+            save_origin(epochs, &origin)?;
         }
         let promises = accepted > epochs.accepted();
         if promises && !forgets {
@@ -451,8 +451,8 @@ impl Server {
         };
         if run.node.peer().makes_way() {
             epochs.mark_incomplete().map_err(|e| e.to_string())?;
-            let origin = run.node.peer().origin().to_string();
-            epochs.set_origin(&origin).map_err(|e| e.to_string())?;
+            let origin = run.node.peer().origin();
+            save_origin(epochs, &origin)?;
         }
         if ctx.options.bug == Some(Bug::KeepsOldLog) {
             received.sealed.install().map_err(|e| e.to_string())?;
@@ -679,4 +679,11 @@ impl Server {
             });
         }
     }
+}
+
+/// Saves the origin of a history, as the server does.
+pub(crate) fn save_origin(epochs: &mut Epochs, origin: &Origin) -> Result<(), String> {
+    let saved = epochs.set_departure(origin.departure());
+    let saved = saved.and_then(|()| epochs.set_origin(&origin.to_string()));
+    saved.map_err(|error| error.to_string())
 }

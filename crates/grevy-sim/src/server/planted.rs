@@ -77,6 +77,16 @@ impl Server {
         }
     }
 
+    /// Plants [`Bug::KeepsStranded`].
+    pub(super) fn imagine_leader(&mut self, ctx: &Context) {
+        let now = self.now_of(ctx);
+        if let Some(run) = &mut self.run
+            && let Some(link) = run.node.peer().leader_link()
+        {
+            run.node.link_flows(now, &run.connections, link);
+        }
+    }
+
     /// Plants [`Bug::ExpiresEarly`].
     pub(super) fn expire_early(&mut self, ctx: &mut Context) {
         // Tell the node a time that is far ahead.

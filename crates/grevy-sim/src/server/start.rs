@@ -352,9 +352,7 @@ impl Server {
                 };
                 let peer = ensemble.peer_config(self.id(), ctx.options.tick);
                 let members = Memberships::clone(members);
-                let origin = opened.epochs.origin();
-                let origin = origin.and_then(|origin| origin.parse().ok());
-                let origin = origin.unwrap_or_default();
+                let origin = Origin::from_files(opened.epochs.origin(), opened.epochs.departure());
                 Node::member_with(config, peer, members, recovered, origin, &tree, now)
             }
             _ => Node::standalone(config, &tree, now),
@@ -408,7 +406,9 @@ impl Server {
             };
             let file = format!("s{} {}", self.index, path.display());
             let records = log_file::records(&bytes).0;
-            p22::check_file(ctx, &file, &records);
+            if !ctx.history.ledger.servers[self.index].ran_alone {
+                p22::check_file(ctx, &file, &records);
+            }
             all.extend(records.into_iter().map(|r| (r.zxid, r.entry.into())));
         }
         all

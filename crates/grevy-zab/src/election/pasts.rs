@@ -101,25 +101,6 @@ impl Election {
         })
     }
 
-    /// Whether `past` may lack acknowledged writes, because a member has run alone while others went on.
-    fn is_disputed(&self, own: &Past, past: &Past) -> bool {
-        let outweighs = |ensemble: &Past, alone: &Past| {
-            // Transactions that too few servers have were never acknowledged.
-            let lacks_them = |it: &Past| it.is_written() && it.shared_end() <= alone.shared_end();
-            let may_have = |server| !self.past_of(server).is_some_and(lacks_them);
-            ensemble.went_on_without(alone)
-                && self.memberships.committed().quorum.is_quorum(may_have)
-        };
-        match own.holds {
-            // An empty server leaves the choice to the operator.
-            Holds::Nothing => self
-                .pasts
-                .values()
-                .any(|it| outweighs(it, past) || outweighs(past, it)),
-            _ => outweighs(own, past),
-        }
-    }
-
     /// Whether a voter has data of the history of `past`, and `strange` is another history.
     fn has_newer(&self, past: &Past, strange: &Past) -> bool {
         let number = past.origin.number;
@@ -129,7 +110,7 @@ impl Election {
             && voters.any(|(id, other)| self.memberships.is_voter(*id) && is_same(other))
     }
 
-    fn past_of(&self, server: ServerId) -> Option<&Past> {
+    pub(super) fn past_of(&self, server: ServerId) -> Option<&Past> {
         match server == self.candidate.id {
             true => self.past.as_ref(),
             false => self.pasts.get(&server),
@@ -340,8 +321,10 @@ impl Election {
             let past = self.pasts.get(&server).filter(|_| brings(server));
             past?.origin.voters.as_ref()
         };
-        let grown = voters.may_have_grown(&in_force, tell).then(all);
-        let both = grown.iter().chain([&voters]);
+        // The ensemble may have gone on while `leader` ran alone.
+        let has_left = known.origin.departure().is_some();
+        let wider = (has_left || voters.may_have_grown(&in_force, tell)).then(all);
+        let both = wider.iter().chain([&voters]);
         let incomplete = both.filter(|it| !it.are_complete(&in_force, brings, is_empty));
         let asked = incomplete.flat_map(|it| it.servers().intersection(&in_force).copied());
         Some(asked.filter(|it| !brings(*it) && !is_empty(*it)).collect())

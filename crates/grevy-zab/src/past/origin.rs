@@ -7,7 +7,7 @@ use alloc::format;
 use alloc::string::String;
 use core::fmt;
 use core::str::FromStr;
-use grevy_proto::{ServerId, Zxid};
+use grevy_proto::{Epoch, ServerId, Zxid};
 
 /// Servers that an ensemble has gone on without, because they were lost for good. Each has the number
 /// of that decision. A server that comes back with data from before does not know the number.
@@ -89,6 +89,20 @@ impl Origin {
     /// The number of every history that a single server began. Copies of its files may begin
     /// several ensembles, so that a number of their own would set the same data apart.
     pub const BEGUN_ALONE: u64 = 1;
+
+    /// Puts together what a server's files say. An unreadable `text` counts as missing.
+    pub fn from_files(text: Option<&str>, departure: Option<Zxid>) -> Self {
+        let origin: Option<Self> = text.and_then(|text| text.parse().ok());
+        origin.unwrap_or_default().with_departure(departure)
+    }
+
+    /// The [`departure`](Self::departure) of a server that now runs alone on this history, which is in the `current` epoch and ends at `last`.
+    pub fn departure_if_alone(&self, current: Epoch, last: Zxid) -> Option<Zxid> {
+        match self.voters.as_ref().is_some_and(Voters::is_one) {
+            true => self.departure(),
+            false => (current > Epoch(0)).then_some(last),
+        }
+    }
 
     /// The last transaction that a server shared with an ensemble, before it ran alone. The origin's text leaves this out.
     pub fn departure(&self) -> Option<Zxid> {

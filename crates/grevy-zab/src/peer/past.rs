@@ -86,6 +86,14 @@ impl Peer {
         }
     }
 
+    /// The voters that have run alone, and may lack acknowledged writes. Known only during an election.
+    pub fn ran_alone(&self) -> BTreeSet<ServerId> {
+        match &self.role {
+            Role::Looking(election) => election.ran_alone(),
+            _ => BTreeSet::new(),
+        }
+    }
+
     /// Goes on without `servers`, because the operator says that they are lost for good. Until this
     /// server has a leader, they count as if they had come back without any data.
     ///
