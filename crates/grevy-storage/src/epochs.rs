@@ -20,6 +20,8 @@ pub(crate) const ORIGIN: &str = "grevy.origin";
 const ORIGIN_TEMPORARY: &str = "grevy.origin.tmp";
 /// The longest text that is read back from it.
 const MAX_ORIGIN: usize = 64 * 1024;
+/// The first fields of an origin whose number and voters are unknown.
+const UNKNOWN: [&str; 2] = ["0", "-"];
 
 /// One of the two promises.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -173,9 +175,7 @@ impl Epochs {
         if self.origin() == Some(origin) {
             return Ok(());
         }
-        let content = sealed(origin);
-        let bytes = content.as_bytes();
-        disk::replace_file(&*self.disk, &self.dir, ORIGIN, ORIGIN_TEMPORARY, bytes)?;
+        write_origin(&*self.disk, &self.dir, origin)?;
         self.origin = Some(origin.to_owned());
         Ok(())
     }
@@ -324,6 +324,28 @@ pub fn read_origin(disk: &dyn Disk, dir: &Path) -> Result<Option<String>, DiskEr
         let (origin, _) = content.split_once('\n')?;
         (content == sealed(origin)).then(|| origin.to_owned())
     }))
+}
+
+fn write_origin(disk: &dyn Disk, dir: &Path, origin: &str) -> Result<(), DiskError> {
+    disk::replace_file(
+        disk,
+        dir,
+        ORIGIN,
+        ORIGIN_TEMPORARY,
+        sealed(origin).as_bytes(),
+    )
+}
+
+/// Marks the number and the voters of the history as unknown. The servers that were given up stay in the origin.
+pub(crate) fn forget_voters(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
+    let Some(origin) = read_origin(disk, dir)? else {
+        return Ok(());
+    };
+    let fields = UNKNOWN
+        .into_iter()
+        .chain(origin.split(' ').skip(UNKNOWN.len()));
+    write_origin(disk, dir, &fields.collect::<Vec<_>>().join(" "))?;
+    departure::write(disk, dir, None)
 }
 
 /// Forgets the origin of a history that is gone.

@@ -158,21 +158,19 @@ fn naming<'a>(
 /// Whether several servers had to agree on the data. Without a readable note on that, only a leader's
 /// epoch shows it.
 fn is_of_ensemble(context: &Context<'_>) -> bool {
-    let first_line = |name| {
-        let content = context
-            .files
-            .read(&context.data_dir.join("version-2").join(name));
-        let content = String::from_utf8(content.ok()??).ok()?;
-        content.lines().next().map(str::to_owned)
-    };
-    let origin: Option<grevy_zab::Origin> =
-        first_line("grevy.origin").and_then(|origin| origin.parse().ok());
-    match origin.and_then(|origin| origin.voters) {
-        Some(voters) => voters.servers().len() > 1,
-        None => {
-            let epoch = first_line("currentEpoch").and_then(|epoch| epoch.trim().parse().ok());
-            epoch.is_some_and(|epoch: i64| epoch > 0)
-        }
+    let [origin, epoch] = ["grevy.origin", "currentEpoch"].map(|name| {
+        let path = context.data_dir.join("version-2").join(name);
+        let content = context.files.read(&path).ok().flatten();
+        String::from_utf8(content.unwrap_or_default()).unwrap_or_default()
+    });
+    let mut lines = epoch.lines();
+    let epoch = lines.next().and_then(|epoch| epoch.trim().parse().ok());
+    let had_leader = epoch.is_some_and(|epoch: i64| epoch > 0);
+    // A Java server writes only one line, and does not update the note.
+    let is_outdated = had_leader && lines.next().is_none();
+    match grevy_zab::Origin::from_files(origin.lines().next(), None).voters {
+        Some(voters) if !is_outdated => voters.servers().len() > 1,
+        _ => had_leader,
     }
 }
 

@@ -3,7 +3,7 @@
 use super::history::History;
 use super::survey::{Recovery, Survey};
 use super::{Note, RecoveryError, Start};
-use crate::epochs::{self, EpochFile};
+use crate::epochs::{self, EpochFile, Stored};
 use grevy_proto::{Epoch, Zxid};
 
 impl Recovery<'_> {
@@ -80,6 +80,16 @@ impl Recovery<'_> {
             survey.notes.push(Note::EpochLost { why, epoch });
         }
         Ok((accepted, current))
+    }
+}
+
+impl Survey {
+    /// Notes whether a Java server has taken over a leader's history since Grevy last ran. Such a history lacks nothing.
+    pub(super) fn note_java_epochs(&mut self) {
+        let is_by_java = |file: Stored| file.marked.is_none() && file.epoch > Epoch(0);
+        self.java_entered = self.current.is_some_and(is_by_java) && !is_current_cut_short(self);
+        // An interrupted start may have left a new note, and rewritten only `acceptedEpoch`.
+        self.incomplete &= !(self.java_entered && self.accepted.is_some_and(is_by_java));
     }
 }
 

@@ -374,6 +374,8 @@ impl Recovery<'_> {
         own_logs::note(disk, self.snapshots, self.logs)?;
         if survey.begins_anew {
             epochs::remove_origin(disk, self.snapshots)?;
+        } else if survey.java_entered {
+            epochs::forget_voters(disk, self.snapshots)?;
         }
         // The mark is about to be rewritten. It will no longer show that something is missing.
         if survey.incomplete {

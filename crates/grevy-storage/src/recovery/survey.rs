@@ -64,6 +64,8 @@ pub(super) struct Survey {
     pub(super) incomplete: bool,
     /// Whether the operator lets the server begin anew, although it had a history.
     pub(super) begins_anew: bool,
+    /// Whether a Java server has entered the current epoch, and so may have outdated Grevy's notes on the history.
+    pub(super) java_entered: bool,
     /// The last zxid that another server wrote, if that has been noted.
     pub(super) inherited: Option<Zxid>,
     pub(super) leftovers: Vec<PathBuf>,
@@ -92,6 +94,7 @@ impl Recovery<'_> {
             lost_epochs: Vec::new(),
             incomplete: incomplete::is_there(disk, self.snapshots)?,
             begins_anew: false,
+            java_entered: false,
             inherited: inherited::read(disk, self.snapshots)?,
             leftovers: Vec::new(),
             notes: Vec::new(),
@@ -99,6 +102,7 @@ impl Recovery<'_> {
         for file in [EpochFile::Accepted, EpochFile::Current] {
             self.read_epoch(file, &mut survey)?;
         }
+        survey.note_java_epochs();
         for name in &in_logs {
             match Name::parse(name) {
                 _ if [MARK_TEMPORARY, PROBE, log::COPY].contains(&name.as_str()) => {

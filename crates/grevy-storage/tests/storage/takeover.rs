@@ -655,3 +655,29 @@ fn an_initialize_file_goes_with_the_first_promise_of_a_member() {
     opened.epochs.set_accepted(Epoch(2)).unwrap();
     assert!(disk.content("/zk/initialize").is_none());
 }
+
+#[test]
+fn notes_from_before_a_java_servers_epoch_are_dropped() {
+    let both = ["acceptedEpoch", "currentEpoch"];
+    for (by_java, origin, is_incomplete) in [
+        (&both[..], "0 - 3@9", false),
+        (&both[1..], "0 - 3@9", true),
+        (&both[..1], "7 1/1 3@9", true),
+    ] {
+        let disk = filled(5);
+        let (mut opened, _) = open_with(&disk, member()).unwrap();
+        opened.epochs.set_accepted(Epoch(2)).unwrap();
+        opened.epochs.set_origin("7 1/1 3@9").unwrap();
+        opened.epochs.set_departure(Some(z(0, 3))).unwrap();
+        opened.epochs.mark_incomplete().unwrap();
+        drop(opened);
+        by_java.iter().for_each(|file| disk.put(path(file), b"2"));
+        for _start in 0..2 {
+            disk.kill();
+            let epochs = open_with(&disk, member()).unwrap().0.epochs;
+            assert_eq!(epochs.origin(), Some(origin), "{by_java:?}");
+            assert_eq!(epochs.departure().is_some(), origin.contains("1/1"));
+            assert_eq!(epochs.is_incomplete(), is_incomplete, "{by_java:?}");
+        }
+    }
+}

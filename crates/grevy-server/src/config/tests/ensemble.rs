@@ -318,7 +318,12 @@ fn server_lines_in_a_dynamic_file() {
             vec![(origin, "77 1:2:3/2\ngrevy 0\n"), (epoch, "3\n")],
             true,
         ),
-        (vec![(origin, "1 1/1\ngrevy 0\n"), (epoch, "3\n")], false),
+        (
+            vec![(origin, "1 1/1\ngrevy 0\n"), (epoch, "3\ngrevy\n")],
+            false,
+        ),
+        // A Java server has entered the epoch since.
+        (vec![(origin, "1 1/1\ngrevy 0\n"), (epoch, "3")], true),
         (vec![(epoch, "3")], true),
         (vec![(epoch, "0")], false),
     ] {
