@@ -168,7 +168,8 @@ impl Past {
         let is_shared = voters.as_ref().map_or(*number != 0, |it| !it.is_one());
         let departure = other.origin.departure();
         let was_member = is_shared || self.origin.departure().is_some();
-        self.holds == Holds::Data
+        let is_restored = self.holds == Holds::Remains && self.end.is_some();
+        (self.holds == Holds::Data || is_restored)
             && was_member
             && departure.is_some()
             && self.shared_end() > departure

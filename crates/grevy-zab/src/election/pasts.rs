@@ -276,9 +276,25 @@ impl Election {
         self.candidate.zxid <= Zxid::ZERO
             && !self.has_remains(leader)
             && !self.may_hear_of_another(leader)
-            && self
-                .missing(leader)
-                .is_some_and(|missing| missing.is_empty())
+            && match self.missing(leader) {
+                Some(missing) => missing.is_empty(),
+                // A Java server tells nothing of its history.
+                None => self.are_empty_except(leader),
+            }
+    }
+
+    /// Whether `leader` is connected, and all other voters have told that they have no data.
+    fn are_empty_except(&self, leader: ServerId) -> bool {
+        let is_empty = |voter| {
+            self.told(voter)
+                .is_some_and(|it| it.holds == Holds::Nothing)
+        };
+        let is_gone = self
+            .peers
+            .get(&leader)
+            .is_some_and(|it| it.connected == Some(false));
+        let mut others = self.other_voters().into_iter();
+        !is_gone && others.all(|voter| voter == leader || is_empty(voter))
     }
 
     /// Returns the voters that this empty server has to hear before it can support `leader`; `None`

@@ -20,10 +20,25 @@ use grevy_proto::election::{Notification, PeerState};
 /// Signs that an elected server waits in vain for a quorum to take its history.
 #[derive(Debug, Default)]
 pub(super) struct Waits {
-    /// Voters that look for a leader, and whether they vote for one.
-    looking: BTreeMap<ServerId, bool>,
+    looking: BTreeMap<ServerId, Looking>,
     /// The time since which the transfers under way are too few, or others would do instead.
     doubted_since: Option<Time>,
+}
+
+/// A voter that looks for a leader.
+#[derive(Debug, Default)]
+struct Looking {
+    votes: bool,
+    /// Number of its last messages that were votes for itself.
+    own_votes: usize,
+}
+
+impl Looking {
+    /// Whether the voter has left the connection of `learner`. Only Grevy's learners tell when they stop looking. A Java
+    /// server repeats its last vote once on each new connection.
+    fn has_left(&self, learner: &Progress) -> bool {
+        learner.acknowledges || self.own_votes > 1
+    }
 }
 
 impl Leader {
@@ -65,15 +80,15 @@ impl Leader {
 
     /// Notes whether a server still looks for a leader.
     pub fn note_vote(&mut self, common: &Common, from: ServerId, message: &Notification) {
-        match message.state == PeerState::Looking && common.is_voter(from) {
-            true => {
-                _ = self
-                    .waits
-                    .looking
-                    .insert(from, common.is_voter(message.leader))
-            }
-            false => self.forget_vote(from),
+        if message.state != PeerState::Looking || !common.is_voter(from) {
+            return self.forget_vote(from);
         }
+        let looking = self.waits.looking.entry(from).or_default();
+        looking.votes = common.is_voter(message.leader);
+        looking.own_votes = match message.leader == from {
+            true => looking.own_votes + 1,
+            false => 0,
+        };
     }
 
     /// Forgets the vote of a server that has joined, or is gone.
@@ -109,10 +124,11 @@ impl Leader {
         if self.phase != Phase::Synchronisation || completes(&|_| false) {
             return None;
         }
-        // The connection of a lost machine may stay. Only Grevy's learners tell when they stop looking.
+        // The connection of a lost machine may stay.
         let learner = |server| {
             let linked = self.links.values().find(|it| it.server == Some(server));
-            linked.filter(|it| !(it.acknowledges && self.waits.looking.contains_key(&server)))
+            let looking = self.waits.looking.get(&server);
+            linked.filter(|link| !looking.is_some_and(|it| it.has_left(link)))
         };
         if !completes(&|server| learner(server).is_some_and(Progress::gets_transactions)) {
             return Some("it could be sent to too few servers");
@@ -124,7 +140,7 @@ impl Leader {
         // A learner that is sent the history may be frozen. A late voter joins only a leader whose followers answer.
         let waits = |server| match learner(server) {
             Some(it) => it.stage > Stage::Informed && !it.gets_transactions(),
-            None => self.waits.looking.get(&server) == Some(&true),
+            None => self.waits.looking.get(&server).is_some_and(|it| it.votes),
         };
         completes(&waits).then_some("enough other servers have waited")
     }
@@ -290,6 +306,18 @@ mod tests {
                 peer.handle_notification(second(1), ServerId(3), &says(state, 2, at(1, 7)));
             }
             assert_eq!(gives_up(&mut peer, 1..=35), expected);
+        }
+    }
+
+    #[test]
+    fn a_leader_leaves_a_java_learner_that_keeps_voting_for_itself() {
+        for (votes, expected) in [(&[1, 1][..], Some(9)), (&[1], None), (&[1, 1, 2], None)] {
+            let mut peer = sending_snapshot();
+            for leader in votes {
+                let vote = says(PeerState::Looking, *leader, Zxid::ZERO);
+                peer.handle_notification(second(1), ServerId(1), &vote);
+            }
+            assert_eq!(gives_up(&mut peer, 1..=35), expected, "{votes:?}");
         }
     }
 

@@ -375,3 +375,37 @@ fn a_leader_enters_its_epoch_with_the_voters_of_the_last_change() {
     assert_eq!(peer.common.ordered.current, Epoch(2));
     assert_eq!(peer.past().origin.voters, "1:2:3/2".parse().ok());
 }
+
+#[test]
+fn empty_servers_elect_a_java_server_if_nobody_else_can_have_data() {
+    for (third, expected) in [
+        ("nothing 0 5 7 0", Some(ServerId(2))),
+        ("remains 1 5 7 9", None),
+        // This summary was for an earlier process.
+        ("nothing 0 5 6 0", None),
+    ] {
+        let mut peer = crate::testing::empty_among(3);
+        peer.common.run = 7;
+        peer.step_down(Time(0), "it starts");
+        let mut java = says(PeerState::Looking, 2, at(1, 5));
+        java.round = 2;
+        peer.handle_notification(Time(0), ServerId(2), &java);
+        assert_eq!(peer.candidate(), None);
+        let mut abstention = says(PeerState::Looking, i64::MIN, Zxid(-1));
+        abstention.config = Some(format!("version=0\n#history {third} 0 -").into());
+        peer.handle_notification(Time(0), ServerId(3), &abstention);
+        assert_eq!(peer.candidate(), expected, "{third}");
+    }
+}
+
+#[test]
+fn a_restored_server_with_later_transactions_disputes_a_member_that_ran_alone() {
+    for (departure, disputed) in [(at(1, 5), 1), (at(1, 7), 0)] {
+        let mut peer = member(1, at(1, 3), at(1, 7));
+        (peer.common.number, peer.voter_status) = (98, VoterStatus::Abstaining);
+        peer.step_down(Time(0), "it starts");
+        let vote = vote_of_3(1, at(1, 9), &format!("0 3/1\n#alone {}", departure.0));
+        peer.handle_notification(Time(0), ServerId(3), &vote);
+        assert_eq!(peer.ran_alone().len(), disputed);
+    }
+}
