@@ -395,6 +395,10 @@ impl SessionClock {
             .filter(|owner| *owner != Owner::Gone || is_recent)
     }
 
+    pub(crate) fn tick(&self) -> Duration {
+        self.tick
+    }
+
     /// The link of the learner that has reported the session last.
     pub(crate) fn reporter(&self, session: SessionId) -> Option<LinkId> {
         self.sessions.get(&session)?.reporter

@@ -64,6 +64,8 @@ pub enum CloseReason {
     /// A request was lost with its leader, and nobody knows whether it took effect. No later
     /// request of this connection may take effect.
     RequestLost,
+    /// The client has sent nothing for longer than its timeout. Its session may live at another server.
+    Silent(SessionId),
 }
 
 impl fmt::Display for CloseReason {
@@ -93,6 +95,11 @@ impl fmt::Display for CloseReason {
             Self::SessionMoved(session) => {
                 write!(f, "session {session} moved to another connection")
             }
+            Self::Silent(session) => write!(
+                f,
+                "session {session} has been silent here for longer than its timeout; \
+                 its client is gone, or has moved to another server"
+            ),
             Self::AuthFailed => f.write_str("authentication failed"),
             Self::NoRoomForIds => f.write_str(
                 "memory for logins is used up, and this client's logins take more than 4 KiB; \
@@ -130,7 +137,7 @@ impl fmt::Display for CloseReason {
             }
             Self::NotServing => f.write_str("this server is not serving"),
             Self::Balanced => {
-                f.write_str("another server has fewer clients, and takes over this one")
+                f.write_str("another server has fewer clients, so this one is to connect anew")
             }
             Self::RequestLost => f.write_str(
                 "the leader was lost before it answered; the client must check which of its \

@@ -1,8 +1,11 @@
 //! A learner's search for the sessions that it has heard.
 //!
 //! A look at 20,000 connections takes 10 ms, and five times as long if their clients are silent. Writes must go on meanwhile.
+//!
+//! The search also closes half-open connections. Nobody tells a learner that a session has moved, and such connections would fill `maxClientCnxns`.
 
 use crate::clients::Clients;
+use crate::connection::CloseReason;
 use crate::session_clock::SessionClock;
 use crate::signs::Sign;
 use crate::time::Time;
@@ -19,6 +22,8 @@ const SLICE: usize = if cfg!(debug_assertions) {
 /// Further work for a look at a connection, and for one at its socket.
 const CONNECTION: usize = 8;
 const SOCKET: usize = 32;
+/// Ticks after its timeout within which the end of a dead session usually arrives here.
+const EXPIRY_TICKS: u32 = 2;
 
 /// A search that is under way.
 #[derive(Debug)]
@@ -60,6 +65,10 @@ impl Search {
             if may_be_unread(now - last, timeout) {
                 work += SOCKET;
                 at = at.max(clients.heard(client).unwrap_or_default());
+            }
+            // Silence counts only up to the last search, so that clients can speak after a pause of their whole machine.
+            if self.since - at > timeout + clock.tick() * EXPIRY_TICKS {
+                clients.with(client, |it| it.close(CloseReason::Silent(session)));
             }
             let is_first_look = !may_be_unread(self.since - last, timeout);
             if at >= self.since || is_first_look && at > last {

@@ -120,3 +120,14 @@ fn short_sessions_outlast_the_hold_of_a_leader_that_fell_silent() {
     });
     assert_eq!(is_open, [true, false]);
 }
+
+#[test]
+fn a_learner_closes_the_silent_connection_of_a_session_that_lives_elsewhere() {
+    let (mut cluster, [leader, follower, _]) = started(|_| ());
+    let (left_behind, session) = open(&mut cluster, follower, 4);
+    let moved = cluster.resume(leader, session);
+    assert!(lasts(&mut cluster, leader, moved, 5));
+    assert!(cluster.closing(follower, left_behind).is_none());
+    assert!(lasts(&mut cluster, leader, moved, 3));
+    assert!(cluster.closing(follower, left_behind).is_some());
+}
