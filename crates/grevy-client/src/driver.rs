@@ -47,6 +47,7 @@ pub(crate) enum Command {
         reply: oneshot::Sender<Vec<WatchKind>>,
     },
     Leave,
+    ChangeServer,
     Close,
 }
 
@@ -313,6 +314,7 @@ impl Driver {
                 drop(reply.send(self.session.handle_forget(which, &path)));
             }
             Command::Leave => self.session.handle_leave(),
+            Command::ChangeServer => self.session.handle_change_server(now),
             Command::Unwatch(watcher) => {
                 self.watchers.remove(&watcher);
                 self.session.handle_unwatch(watcher, now);

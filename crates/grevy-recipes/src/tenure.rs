@@ -32,6 +32,7 @@ pub struct Tenure<'a> {
     until: Instant,
     /// Time of the next question to the servers.
     next_question: Instant,
+    changes_servers: bool,
 }
 
 /// The reason why the work has to end, and the time by which it must.
@@ -81,6 +82,7 @@ impl Hold {
                         notice,
                         until,
                         next_question: Instant::now() + interval(self),
+                        changes_servers: false,
                     }));
                 }
                 Err(error) if error.is_safe_to_retry() || error.is(ErrorCode::NotReadOnly) => {
@@ -104,6 +106,22 @@ impl Hold {
 }
 
 impl Tenure<'_> {
+    /// Lets [`ending`](Self::ending) [try another server](grevy_client::Client::change_server) when half of the time for an answer has passed.
+    /// The work then outlasts a server that is frozen or cut off. Other requests of the session may lose their connection by this.
+    ///
+    /// ```
+    /// # grevy_testing::run(async |client| {
+    /// let held = grevy_recipes::Lock::new(&client, "/locks/backup").acquire().await?;
+    /// let tenure = held.tenure(std::time::Duration::from_secs(3)).await?;
+    /// let tenure = tenure.ok_or("lost")?.changing_servers();
+    /// # Ok(())
+    /// # });
+    /// ```
+    pub fn changing_servers(mut self) -> Self {
+        self.changes_servers = true;
+        self
+    }
+
     /// Returns the time before which nobody else can have the hold, by this process's clock. While
     /// [`ending`](Self::ending) runs, another tenure of the same hold tells it, asked for just before
     /// the work that needs it.
@@ -147,6 +165,7 @@ impl Tenure<'_> {
     pub async fn ending(&mut self) -> Ending {
         let hold = self.hold;
         let mut lost = pin!(hold.lost());
+        let mut may_change = self.changes_servers;
         loop {
             let next_question = self.next_question;
             let answer = async {
@@ -154,6 +173,8 @@ impl Tenure<'_> {
                 hold.ask().await
             };
             let due = self.until.checked_sub(self.notice()).unwrap_or(self.until);
+            let asked = next_question.max(Instant::now());
+            let halfway = asked + due.saturating_duration_since(asked) / 2;
             tokio::select! {
                 biased;
                 () = sleep_until(due) => return Ending {
@@ -164,12 +185,17 @@ impl Tenure<'_> {
                 answer = answer => match answer {
                     Ok(Some(until)) => {
                         self.until = self.until.max(until);
+                        may_change = self.changes_servers;
                         self.next_question = Instant::now() + interval(hold);
                     }
                     // A lost hold shows in `lost`, too. In all other cases, the servers are asked
                     // again.
                     Ok(None) | Err(_) => self.next_question = Instant::now() + PAUSE,
                 },
+                () = sleep_until(halfway), if may_change => {
+                    may_change = false;
+                    hold.client.change_server();
+                }
             }
         }
     }

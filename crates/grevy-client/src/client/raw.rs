@@ -101,6 +101,22 @@ impl Client {
         self.command(Command::Leave);
     }
 
+    /// Moves the session to the next server, if the connection string has another one. By itself, the client leaves a silent server only
+    /// after two thirds of the session timeout. Requests under way end as with any lost connection.
+    ///
+    /// ```
+    /// # grevy_testing::run(async |client| {
+    /// let limit = std::time::Duration::from_secs(1);
+    /// if tokio::time::timeout(limit, client.sync("/")).await.is_err() {
+    ///     client.change_server();
+    /// }
+    /// # Ok(())
+    /// # });
+    /// ```
+    pub fn change_server(&self) {
+        self.command(Command::ChangeServer);
+    }
+
     fn send_with(&self, op: OpCode, body: Vec<u8>, effect: Effect) -> Answer<Vec<u8>> {
         let receiver = self.submit(Request { op, body, effect }, None);
         let operation = Operation::new(op, "");

@@ -281,6 +281,14 @@ impl<T> Session<T> {
         }
     }
 
+    /// Leaves the server for the next one. Does nothing without a connection, or without another server.
+    pub fn handle_change_server(&mut self, now: Time) {
+        if self.server().is_some() && self.servers.len() > 1 && !self.is_closing {
+            self.actions.push_back(Action::Disconnect);
+            self.handle_lost("the program has asked for another server", now);
+        }
+    }
+
     /// Handles the result of [`Action::Probe`]: whether the server accepts writes. A server that
     /// does not answer does not.
     pub fn handle_probed(&mut self, takes_writes: bool, now: Time) {

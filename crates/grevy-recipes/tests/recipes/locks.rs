@@ -302,3 +302,26 @@ async fn a_release_goes_on_when_nobody_waits_for_it() {
     let next = Lock::new(&other, "/lock").acquire().await.unwrap();
     next.release().await.unwrap();
 }
+
+#[tokio::test]
+async fn a_tenure_leaves_a_silent_server_before_its_notice_begins() {
+    let server = TestServer::with_settings("tenure-moves", "maxSessionTimeout=20000");
+    let relays = [Relay::to(&server).await, Relay::to(&server).await];
+    let addresses = relays.each_ref().map(|it| it.address.to_string());
+    let timeout = Duration::from_secs(20);
+    let connector = Connector::new(&addresses.join(",")).unwrap();
+    let client = connector.session_timeout(timeout).connect().await.unwrap();
+    let held = Lock::new(&client, "/l").acquire().await.unwrap();
+    let tenure = held.tenure(timeout / 2).await.unwrap().unwrap();
+    let mut tenure = tenure.changing_servers();
+    let used = usize::from(client.server().unwrap().to_string() == addresses[1]);
+    relays[used].set(Network::Frozen);
+    server
+        .client()
+        .await
+        .delete(held.path(), None)
+        .await
+        .unwrap();
+    // Only the other relay can tell of the deletion.
+    assert_eq!(tenure.ending().await.doubt, Doubt::Deleted);
+}

@@ -55,6 +55,9 @@ async fn work(actor: &mut Actor, held: Hold) -> Result<(), Error> {
     let Some(mut tenure) = held.tenure(notice).await? else {
         return Ok(());
     };
+    if held.token().0 % 2 == 0 {
+        tenure = tenure.changing_servers();
+    }
     actor.did("jobs");
     // Records the hold, so that faults prefer this process.
     let belief = actor.holds(LOCK, Sharing::Nobody, held.token().0);

@@ -144,6 +144,7 @@ impl<O: Office> Holder<'_, O> {
             };
             match tenure {
                 Ok(Some(tenure)) => {
+                    let tenure = tenure.changing_servers();
                     let ran = self.guard(&held, tenure, &mut signals, variables).await;
                     if let Some(client) = session.as_ref().filter(|_| ran.exit_code != LOST) {
                         give_back(held, client).await;
