@@ -5,6 +5,8 @@
 //! connect to another server, and their sessions go on. Each server decides for itself, by what the
 //! others answer to `srvr`.
 
+mod trial;
+
 use super::{Neighbour, ask_all};
 use crate::clients::shared::Shared;
 use crate::inspect::ensemble;
@@ -15,6 +17,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tracing::info;
+use trial::Trial;
 
 /// The pause between two looks while all is even.
 const PAUSE: Duration = Duration::from_secs(5);
@@ -52,6 +55,9 @@ pub async fn run(parts: Arc<Parts>) {
             return;
         };
         let clients = &parts.serving.clients;
+        if let Some(trial) = &mut balance.trial {
+            trial.look_for_ends(|it| parts.serving.tree.glance().sessions().contains(it));
+        }
         let excess = balance.step(Instant::now(), clients.len(), others.as_deref());
         if excess > 0 {
             balance.shed(&parts.serving, excess);
@@ -85,6 +91,7 @@ struct Balance {
     moving_since: Option<i64>,
     /// Sessions that were moved. If one comes back, its client may know no other server.
     moved: HashSet<SessionId>,
+    trial: Option<Trial>,
 }
 
 impl Balance {
@@ -97,14 +104,15 @@ impl Balance {
     fn step(&mut self, now: Instant, own: usize, others: Option<&[usize]>) -> usize {
         let Some(others) = others.filter(|others| !others.is_empty()) else {
             self.calm_since = None;
-            self.moving_since = None;
+            self.stop();
             return 0;
         };
         let calm_since = *self.calm_since.get_or_insert(now);
         if now.saturating_duration_since(calm_since) < CALM {
             return 0;
         }
-        let mean = (own + others.iter().sum::<usize>()) / (others.len() + 1);
+        let total = own + others.iter().sum::<usize>();
+        let mean = total / (others.len() + 1);
         let least = others.iter().copied().min().unwrap_or(own);
         let excess = own.saturating_sub(mean.max(1));
         // Begins late and ends early, so that a few clients more or less move nobody.
@@ -113,13 +121,20 @@ impl Balance {
             false => own * 2 > least * 3 && own > least + 2,
         };
         if excess == 0 || !is_uneven {
-            self.moving_since = None;
+            self.stop();
             return 0;
         }
-        excess.min((own / SLOWNESS).max(1))
+        let trial = self.trial.get_or_insert_with(|| Trial::new(now, least));
+        let allowed = trial.allow(now, least, total);
+        excess.min((own / SLOWNESS).max(1)).min(allowed)
     }
 
-    /// Closes up to `count` connections on which nothing is under way. Each client is moved once.
+    fn stop(&mut self) {
+        (self.moving_since, self.trial) = (None, None);
+    }
+
+    /// Closes up to `count` connections on which nothing is under way. Each client is moved once. Sessions
+    /// with ephemeral znodes go last, because they have the most to lose.
     fn shed(&mut self, serving: &Shared, count: usize) {
         let Now { time, wall_ms } = serving.clock.now();
         if self.moving_since.is_none() {
@@ -130,19 +145,18 @@ impl Balance {
         if self.moved.len() > MOST_MOVED {
             self.moved.clear();
         }
-        let mut left = count;
-        for client in serving.clients.all() {
-            if left == 0 {
-                return;
-            }
-            let may_move = |session| !self.moved.contains(&session);
-            if client.established_ms() < since
-                && let Some(session) =
-                    client.close_if_idle(time, QUIET, CloseReason::Balanced, may_move)
-            {
-                self.moved.insert(session);
-                left -= 1;
-            }
+        let owners: HashSet<SessionId> = serving.tree.glance().ephemeral_owners().collect();
+        let mut clients = serving.clients.all();
+        clients.retain(|client| client.established_ms() < since);
+        let turns = [false, true].map(|owns| clients.iter().map(move |client| (client, owns)));
+        let closed = turns.into_iter().flatten().filter_map(|(client, owns)| {
+            let may_move = |it| owners.contains(&it) == owns && !self.moved.contains(&it);
+            client.close_if_idle(time, QUIET, CloseReason::Balanced, may_move)
+        });
+        let closed: Vec<SessionId> = closed.take(count).collect();
+        self.moved.extend(&closed);
+        if let Some(trial) = &mut self.trial {
+            trial.sent(&closed);
         }
     }
 }
