@@ -84,12 +84,10 @@ impl Recovery<'_> {
 }
 
 impl Survey {
-    /// Notes whether a Java server has taken over a leader's history since Grevy last ran. Such a history lacks nothing.
-    pub(super) fn note_java_epochs(&mut self) {
+    /// Whether a Java server has written `currentEpoch` since Grevy last ran, as a member of an ensemble.
+    pub(super) fn has_java_epoch(&self) -> bool {
         let is_by_java = |file: Stored| file.marked.is_none() && file.epoch > Epoch(0);
-        self.java_entered = self.current.is_some_and(is_by_java) && !is_current_cut_short(self);
-        // An interrupted start may have left a new note, and rewritten only `acceptedEpoch`.
-        self.incomplete &= !(self.java_entered && self.accepted.is_some_and(is_by_java));
+        self.current.is_some_and(is_by_java) && !is_current_cut_short(self)
     }
 }
 

@@ -102,7 +102,7 @@ impl Recovery<'_> {
         for file in [EpochFile::Accepted, EpochFile::Current] {
             self.read_epoch(file, &mut survey)?;
         }
-        survey.note_java_epochs();
+        survey.java_entered = survey.has_java_epoch();
         for name in &in_logs {
             match Name::parse(name) {
                 _ if [MARK_TEMPORARY, PROBE, log::COPY].contains(&name.as_str()) => {

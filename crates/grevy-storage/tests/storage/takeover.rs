@@ -657,12 +657,12 @@ fn an_initialize_file_goes_with_the_first_promise_of_a_member() {
 }
 
 #[test]
-fn notes_from_before_a_java_servers_epoch_are_dropped() {
+fn voters_from_before_a_java_servers_epoch_are_dropped() {
     let both = ["acceptedEpoch", "currentEpoch"];
-    for (by_java, origin, is_incomplete) in [
-        (&both[..], "0 - 3@9", false),
-        (&both[1..], "0 - 3@9", true),
-        (&both[..1], "7 1/1 3@9", true),
+    for (by_java, origin) in [
+        (&both[..], "0 - 3@9"),
+        (&both[1..], "0 - 3@9"),
+        (&both[..1], "7 1/1 3@9"),
     ] {
         let disk = filled(5);
         let (mut opened, _) = open_with(&disk, member()).unwrap();
@@ -677,7 +677,7 @@ fn notes_from_before_a_java_servers_epoch_are_dropped() {
             let epochs = open_with(&disk, member()).unwrap().0.epochs;
             assert_eq!(epochs.origin(), Some(origin), "{by_java:?}");
             assert_eq!(epochs.departure().is_some(), origin.contains("1/1"));
-            assert_eq!(epochs.is_incomplete(), is_incomplete, "{by_java:?}");
+            assert!(epochs.is_incomplete());
         }
     }
 }
