@@ -23,6 +23,9 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
+/// Least remaining time for which another server is worth a try.
+const LEAST_ATTEMPT: Duration = Duration::from_millis(250);
+
 /// A hold, and the time until which nobody else can have it. See [`Hold::tenure`].
 #[derive(Debug)]
 #[must_use = "only `ending` tells when to stop"]
@@ -165,7 +168,7 @@ impl Tenure<'_> {
     pub async fn ending(&mut self) -> Ending {
         let hold = self.hold;
         let mut lost = pin!(hold.lost());
-        let mut may_change = self.changes_servers;
+        let mut has_changed = false;
         loop {
             let next_question = self.next_question;
             let answer = async {
@@ -175,6 +178,7 @@ impl Tenure<'_> {
             let due = self.until.checked_sub(self.notice()).unwrap_or(self.until);
             let asked = next_question.max(Instant::now());
             let halfway = asked + due.saturating_duration_since(asked) / 2;
+            let may_change = self.changes_servers && halfway + LEAST_ATTEMPT <= due;
             tokio::select! {
                 biased;
                 () = sleep_until(due) => return Ending {
@@ -185,7 +189,7 @@ impl Tenure<'_> {
                 answer = answer => match answer {
                     Ok(Some(until)) => {
                         self.until = self.until.max(until);
-                        may_change = self.changes_servers;
+                        has_changed = false;
                         self.next_question = Instant::now() + interval(hold);
                     }
                     // A lost hold shows in `lost`, too. In all other cases, the servers are asked
@@ -193,8 +197,11 @@ impl Tenure<'_> {
                     Ok(None) | Err(_) => self.next_question = Instant::now() + PAUSE,
                 },
                 () = sleep_until(halfway), if may_change => {
-                    may_change = false;
-                    hold.client.change_server();
+                    // A server that has just accepted the session is alive, and has a leader.
+                    if !has_changed || !hold.client.state().is_connected() {
+                        hold.client.change_server();
+                    }
+                    has_changed = true;
                 }
             }
         }

@@ -281,9 +281,10 @@ impl<T> Session<T> {
         }
     }
 
-    /// Leaves the server for the next one. Does nothing without a connection, or without another server.
+    /// Leaves the server, or the attempt to reach it, for the next one. Does nothing without another server.
     pub fn handle_change_server(&mut self, now: Time) {
-        if self.server().is_some() && self.servers.len() > 1 && !self.is_closing {
+        let has_server = matches!(self.phase, Phase::Serving(_) | Phase::Opening { .. });
+        if has_server && self.servers.len() > 1 && !self.is_closing {
             self.actions.push_back(Action::Disconnect);
             self.handle_lost("the program has asked for another server", now);
         }
