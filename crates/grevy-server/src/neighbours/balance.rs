@@ -55,12 +55,11 @@ pub async fn run(parts: Arc<Parts>) {
             return;
         };
         let clients = &parts.serving.clients;
-        if let Some(trial) = &mut balance.trial {
-            trial.look_for_ends(|it| parts.serving.tree.glance().sessions().contains(it));
-        }
         let excess = balance.step(Instant::now(), clients.len(), others.as_deref());
         if excess > 0 {
             balance.shed(&parts.serving, excess);
+        } else if let Some(trial) = &mut balance.trial {
+            trial.look_for_end(|it| parts.serving.tree.glance().sessions().contains(it));
         }
     }
 }
