@@ -137,6 +137,17 @@ impl Node {
         self.peer.send(leader, Packet::Ping { zxid, heard });
     }
 
+    /// Names the clients that have stayed through an election, without waiting for a ping. Only then does the leader await late reports of them.
+    pub(crate) fn report_kept_clients(&mut self, now: Now, clients: &impl Clients) {
+        if let Some(leader) = self.peer.leader_link()
+            && self.has_grevy_leader()
+            && self.clock.served().next().is_some()
+        {
+            self.ping_overdue = now.time;
+            self.report_if_overdue(now, clients, leader);
+        }
+    }
+
     /// Returns the entries of a report. A follower gets no ages, because it may pass entries on in another order.
     fn entries(&self, now: Now, heard: &[Sign]) -> Vec<Entry> {
         match self.has_grevy_leader() {

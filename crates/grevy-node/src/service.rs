@@ -132,6 +132,7 @@ impl Node {
         self.leave_old_route(clients);
         self.restart_local(now, tree, clients);
         self.resume_again(now, clients);
+        self.report_kept_clients(now, clients);
         self.follow_up(now);
     }
 

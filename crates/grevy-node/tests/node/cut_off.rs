@@ -131,3 +131,18 @@ fn a_learner_closes_the_silent_connection_of_a_session_that_lives_elsewhere() {
     assert!(lasts(&mut cluster, leader, moved, 3));
     assert!(cluster.closing(follower, left_behind).is_some());
 }
+
+#[test]
+fn sessions_outlast_a_cut_before_the_first_ping_of_a_new_leader() {
+    let (mut cluster, [old, one, other]) = started(|it| it.sync_limit = 60);
+    let clients = [one, other].map(|at| (at, open(&mut cluster, at, 4)));
+    cluster.kill(old);
+    cluster.start(old);
+    cluster.all_serve(TICK);
+    let leader = cluster.leader().unwrap();
+    cluster.finish_all();
+    let (at, (client, session)) = clients.into_iter().find(|it| it.0 != leader).unwrap();
+    cluster.held_up.extend([(leader, at), (at, leader)]);
+    assert!(!lasts(&mut cluster, at, client, 8));
+    assert!(cluster.knows_session(leader, session));
+}
