@@ -137,7 +137,6 @@ impl Peer {
                 leader.check_unwritten(&self.common)
             }
             Role::Learning(learner) if learner.link() == Some(link) => {
-                self.unreachable = Unreachable::default();
                 let activated = match &packet {
                     Packet::CommitAndActivate { zxid, leader }
                     | Packet::InformAndActivate { zxid, leader, .. } => Some((*zxid, *leader)),
@@ -156,6 +155,7 @@ impl Peer {
                     self.activated(now, zxid, leader);
                 }
                 if begins_to_serve {
+                    self.unreachable = Unreachable::default();
                     self.suit_configuration(now);
                 }
                 result
@@ -199,13 +199,24 @@ impl Peer {
             }
             Role::Learning(learner) if learner.link() == Some(link) => {
                 // A quick end is no failure: the other server may have changed its vote.
-                if learner.is_unanswered() && now - self.found_at >= self.common.agreement() / 2 {
-                    let (server, port) = (learner.dials(), learner.port_name());
+                let has_failed =
+                    !learner.serves() && now - self.found_at >= self.common.agreement() / 2;
+                let (server, port) = (learner.dials(), learner.port_name());
+                let past = self.common.pasts.get(&server);
+                let serves_nobody =
+                    past.is_some_and(|it| it.run != 0 && it.served_in < learner.epoch());
+                if has_failed && learner.is_unanswered() {
                     let text = format!("server {} has not answered on its {port}", server.0);
+                    self.look_without(now, server, text);
+                } else if has_failed && serves_nobody && !self.common.has_nothing() {
+                    let text = format!(
+                        "server {} was elected, but has not begun to serve; if this repeats, check that large packets pass (MTU)",
+                        server.0
+                    );
                     self.look_without(now, server, text);
                 } else if !learner.plan_redial(&mut self.common, now, self.found_at) {
                     self.unreachable = Unreachable::default();
-                    let why = match learner.dials() {
+                    let why = match server {
                         server if server == learner.leader => {
                             "the connection to the leader ended".into()
                         }

@@ -8,7 +8,7 @@
 use crate::time::Time;
 use grevy_proto::ServerId;
 
-/// The last leader that could not be reached, if none was found or reached since.
+/// The last leader that could not be reached, if no other was found and none has served this server since.
 #[derive(Debug, Default)]
 pub(super) struct Unreachable(Option<Failed>);
 

@@ -112,7 +112,7 @@ impl Election {
         }
     }
 
-    /// The address from which a server last called.
+    /// The address from which a server last called, or at which it last answered.
     pub fn seen(&self, server: ServerId) -> Option<IpAddr> {
         let peers = self.context.peers.lock();
         peers.get(&server).and_then(|entry| entry.peer.seen())

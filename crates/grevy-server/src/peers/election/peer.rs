@@ -58,7 +58,7 @@ struct Contact {
     told: Vec<HostPort>,
     /// The address from which it last asked to be called back.
     knocked_from: Option<SocketAddr>,
-    /// The address from which it last called, for any reason.
+    /// The address from which it last called, or at which it last answered.
     seen: Option<IpAddr>,
     /// Whether it has asked to be called back, and was not called since.
     calls: bool,
@@ -125,7 +125,7 @@ impl Peer {
         self.hurried.set();
     }
 
-    /// The address from which the server last called.
+    /// The address from which the server last called, or at which it last answered.
     pub(super) fn seen(&self) -> Option<IpAddr> {
         self.contact.lock().seen
     }
@@ -289,7 +289,12 @@ impl Peer {
             // Another server may have taken over the address from which this one called.
             addresses.then.clear();
         }
-        hello::dial(context, &addresses).await
+        let connection = hello::dial(context, &addresses).await?;
+        // The name servers may be down when this server needs the quorum port there.
+        if let Some(address) = connection.wire.address {
+            self.contact.lock().seen = Some(address.ip());
+        }
+        Ok(connection)
     }
 
     /// Uses the connection, and those that replace it, until one ends. Returns whether the last one

@@ -616,3 +616,11 @@ async fn a_server_whose_certificate_is_not_trusted_is_not_reported_as_gone() {
     }
     assert!(caller.events.try_recv().is_err());
 }
+
+#[tokio::test]
+async fn the_address_of_a_dialled_server_is_kept_for_its_quorum_port() {
+    let (_listener, address) = bind().await;
+    let mut subject = Subject::new(2, &[(1, address)]);
+    subject.hears(Event::Peer(1, true)).await;
+    assert_eq!(subject.election.seen(ServerId(1)), Some(address.ip()));
+}
