@@ -25,8 +25,8 @@ pub struct Evidence {
     pub current: u32,
     /// Whether the disk was damaged or emptied, and the server has not served since.
     pub is_damaged: bool,
-    /// Whether the server has run alone with this disk. Its log then has other transactions under the ensemble's zxids.
-    pub(crate) ran_alone: bool,
+    /// Whether the log has other transactions under the ensemble's zxids, because the server ran alone or was given up.
+    pub(crate) has_parted: bool,
     /// The history on the last disk that was lost. A snapshot of that history may still be on its way.
     lost: Option<Box<Self>>,
 }

@@ -1,15 +1,16 @@
 //! Scenes of ensembles, with chosen events instead of random faults. In some of these scenes,
 //! ZooKeeper loses acknowledged writes.
 
-mod alone;
 mod aside;
 mod bare;
+mod by_files;
 mod cut_off;
 mod dying;
 mod growth;
 mod interrupted;
 mod java;
 mod lost;
+mod parted;
 mod passing;
 mod pauses;
 mod removal;
@@ -23,15 +24,16 @@ mod strange;
 mod turmoil;
 mod unknown_epoch;
 
-pub use alone::member_ran_alone;
 pub use aside::{lagging, with_other_data};
 pub use bare::{Absence, bare_quorum, frozen_before_newleader};
+pub use by_files::voters_changed_by_files;
 pub use cut_off::leader_cut_off;
 pub use dying::{Trouble, dying_clients};
 pub use growth::{Order, emptied_after_growth, emptied_and_down, one_becomes_three, two_emptied};
 pub use interrupted::{Outage, interrupted_elections};
 pub use java::java_learners;
 pub use lost::lost_for_good;
+pub use parted::{lost_server_returns, member_ran_alone};
 pub use passing::{
     Crash, change_broken_off, heir_that_stands_still, held_lock, passing_data, unreachable_heir,
 };
@@ -174,6 +176,18 @@ fn step_until(world: &mut World, limit: Duration, holds: impl Fn(&World) -> bool
         world.step();
     }
     holds(world).then_some(())
+}
+
+fn empty(world: &mut World, server: usize) {
+    stop(world, server);
+    world.servers[server].empty_disk(&mut world.ctx);
+}
+
+/// Returns all servers in a random order.
+fn shuffled(world: &mut World) -> Vec<usize> {
+    let mut servers: Vec<usize> = (0..world.servers.len()).collect();
+    servers.sort_by_cached_key(|_| world.random.any());
+    servers
 }
 
 fn restart(world: &mut World, server: usize) {

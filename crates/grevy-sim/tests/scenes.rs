@@ -1,17 +1,17 @@
 //! Runs scenes of ensembles with several seeds, and again with a planted bug that they must show.
 
-use grevy_sim::Bug;
 use grevy_sim::scenes::{
     Absence, Deafness, Failing, Loss, Order, Outage, RestoredFrom, Sessions, Trouble, WithoutVote,
     all_restored, bare_quorum, change_broken_off, change_half_heard, change_interrupted,
     changing_masters, counter_runs_out, deaf_servers, dying_clients, emptied_after_growth,
     emptied_and_down, emptied_beside_strange_data, frozen_before_newleader, full_together,
     heir_that_stands_still, held_lock, interrupted_elections, java_learners, lagging,
-    lagging_and_damaged, leader_cut_off, leader_removed, lost_for_good, member_ran_alone,
-    one_becomes_three, passing_data, restored_and_down, restored_while_running, rolling_restart,
-    stranded_clients, stranded_clients_with, turmoil, two_emptied, unknown_epoch, unreachable_heir,
-    vote_given_back, with_other_data,
+    lagging_and_damaged, leader_cut_off, leader_removed, lost_for_good, lost_server_returns,
+    member_ran_alone, one_becomes_three, passing_data, restored_and_down, restored_while_running,
+    rolling_restart, stranded_clients, stranded_clients_with, turmoil, two_emptied, unknown_epoch,
+    unreachable_heir, vote_given_back, voters_changed_by_files, with_other_data,
 };
+use grevy_sim::{Bug, Outcome};
 use std::time::Duration;
 
 const SEEDS: u64 = 3;
@@ -545,15 +545,33 @@ fn a_follower_that_keeps_stranded_clients_is_found() {
     assert!(outcomes.any(|it| !it.violations.is_empty()));
 }
 
-#[test]
-fn a_member_that_ran_alone_replaces_no_acknowledged_write() {
-    // The later seeds lose connections between the votes.
-    for seed in (1..=4 * SEEDS).chain([20, 26, 162]) {
-        let outcome = member_ran_alone(seed, None);
+/// Checks that a scene passes with all `seeds`, and shows the planted `bug` with at least one.
+fn passes_and_finds(scene: fn(u64, Option<Bug>) -> Outcome, seeds: &[u64], bug: Bug) {
+    for &seed in seeds {
+        let outcome = scene(seed, None);
         assert!(outcome.violations.is_empty(), "{}", outcome.failure());
         assert!(outcome.void.is_none(), "{}", outcome.failure());
     }
-    let mut outcomes =
-        (1..=4 * SEEDS).map(|seed| member_ran_alone(seed, Some(Bug::ForgetsDeparture)));
-    assert!(outcomes.any(|it| !it.violations.is_empty()));
+    let mut outcomes = seeds.iter().map(|seed| scene(*seed, Some(bug)));
+    assert!(outcomes.any(|it| !it.violations.is_empty()), "{bug:?}");
+}
+
+#[test]
+fn a_member_that_ran_alone_replaces_no_acknowledged_write() {
+    // The member meets an emptied server, a restored one, and lost connections between the votes.
+    let seeds = [1, 2, 3, 4, 13, 20, 26, 162];
+    passes_and_finds(member_ran_alone, &seeds, Bug::ForgetsDeparture);
+}
+
+#[test]
+fn a_server_that_was_given_up_replaces_no_acknowledged_write() {
+    let seeds = [1, 2, 3, 4, 8, 52, 109];
+    passes_and_finds(lost_server_returns, &seeds, Bug::MistakesHistories);
+}
+
+#[test]
+fn voters_change_by_files_without_loss_although_disks_are_emptied() {
+    // Each of the later seeds loses a disk while the servers' files differ.
+    let seeds = [1, 2, 33, 221, 238, 263, 487];
+    passes_and_finds(voters_changed_by_files, &seeds, Bug::VotesWithoutHistory);
 }

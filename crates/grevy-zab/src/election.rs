@@ -9,12 +9,12 @@
 //! they have a quorum. Here nobody waits for servers that cannot send one: those that are not
 //! connected, have voted in this round, or have a leader.
 
-mod alone;
 mod answer;
 mod candidate;
 mod config;
 mod emptied;
 mod output;
+mod parted;
 mod pasts;
 mod report;
 mod vote;
@@ -502,7 +502,7 @@ impl Election {
     fn leads(&self, said: &BTreeMap<ServerId, Record>, record: &Record) -> bool {
         let vote = &record.vote;
         if vote.leader == self.candidate.id {
-            return self.counts() && vote.round == self.round() && !self.has_run_alone(vote.leader);
+            return self.counts() && vote.round == self.round() && !self.has_parted(vote.leader);
         }
         said.get(&vote.leader)
             .is_some_and(|leader| leader.state == PeerState::Leading)
@@ -518,7 +518,7 @@ impl Election {
             supporters.insert(self.candidate.id);
         }
         let leader = self.proposal.leader;
-        let may_lead = self.memberships.is_voter(leader) && !self.has_run_alone(leader);
+        let may_lead = self.memberships.is_voter(leader) && !self.has_parted(leader);
         if !may_lead || !self.is_quorum(&supporters) {
             self.finalize_at = None;
             return;

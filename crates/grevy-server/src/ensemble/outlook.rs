@@ -50,7 +50,7 @@ fn step(peer: &Peer) -> &'static str {
     };
     if !peer.members().is_quorum(|server| !is_away(server)) {
         ". Start them, or correct their server.N lines here if they have moved"
-    } else if peer.waits_for().is_empty() && peer.abstains() && peer.ran_alone().is_empty() {
+    } else if peer.waits_for().is_empty() && peer.abstains() && peer.parted().is_empty() {
         ". This server may have lost data, and does not vote until a leader has sent it all data. \
          If it is new, create an empty file named initialize in its dataDir and start it again"
     } else {
@@ -101,9 +101,9 @@ fn state_and_why(peer: &Peer) -> (&'static str, String) {
                     format!("too few servers for a quorum can be reached; it waits for {servers}");
                 return (NONE, why);
             }
-            let alone = peer.ran_alone();
-            if !alone.is_empty() {
-                return (NONE, dispute(&alone, &unreachable));
+            let parted = peer.parted();
+            if !parted.is_empty() {
+                return (NONE, dispute(&parted, &unreachable));
             }
             let missing = peer.waits_for();
             if !missing.is_empty() {
@@ -120,8 +120,23 @@ fn state_and_why(peer: &Peer) -> (&'static str, String) {
                 );
                 return (NONE, why);
             }
+            let mut chosen = voters
+                .iter()
+                .filter(|it| it.connected == Some(true))
+                .filter_map(|it| it.supports);
+            if let Some(ServerId(chosen)) = chosen.find(|it| unreachable.contains(it)) {
+                let why = format!(
+                    "others have chosen server {chosen}, which it cannot reach; if this lasts, check the network between the two"
+                );
+                return (NONE_YET, why);
+            }
             let servers = names(&without);
             let why = match candidate {
+                Some(ServerId(candidate)) if without.is_empty() => {
+                    format!(
+                        "all have chosen server {candidate}, but in different rounds of the election"
+                    )
+                }
                 Some(ServerId(candidate)) => {
                     format!("it votes for server {candidate}, and waits for what {servers} say")
                 }
@@ -145,16 +160,16 @@ fn state_and_why(peer: &Peer) -> (&'static str, String) {
     }
 }
 
-/// Says how to go on after members have run `alone`.
-fn dispute(alone: &BTreeSet<ServerId>, unreachable: &[ServerId]) -> String {
-    let alone = names(alone);
+/// Says how to go on after the histories of some members have `parted` from the ensemble's.
+fn dispute(parted: &BTreeSet<ServerId>, unreachable: &[ServerId]) -> String {
+    let parted = names(parted);
     let first = match unreachable {
         [] => "Decide".to_owned(),
         away => format!("Start {}. If there is still no leader, decide", names(away)),
     };
     format!(
-        "{alone} ran alone while others went on, so their data differs. {first} whose data stays. To keep the \
-         ensemble's, empty {alone}. Otherwise empty all servers but the one with the right data. To empty a server, \
+        "the ensemble went on while {parted} ran alone or counted as lost, so their data differs. {first} whose data stays. To keep the \
+         ensemble's, empty {parted}. Otherwise empty all servers but the one with the right data. To empty a server, \
          stop it, move version-2 out of its dataDir and dataLogDir, and start it"
     )
 }

@@ -191,7 +191,7 @@ fn a_member_that_ran_alone_is_not_elected_by_those_that_went_on() {
     write_alone(&mut ensemble);
     (1..=2).for_each(|id| ensemble.start(id));
     for server in [1, 2].map(|id| ensemble.get(id)) {
-        let why = "server 1 ran alone while others went on, so their data differs. Start server 3.";
+        let why = "server 1 ran alone or counted as lost, so their data differs. Start server 3.";
         server.wait_until(|| server.word(b"srvr").contains(why), "srvr says why");
     }
     ensemble.start(3);

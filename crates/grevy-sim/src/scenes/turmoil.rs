@@ -139,6 +139,27 @@ pub fn turmoil(seed: u64, bug: Option<Bug>, print: bool) -> Outcome {
     })
 }
 
+/// Deals some blows that damage no disk.
+pub(super) fn shake(world: &mut World) {
+    let blows = [
+        Blow::Kill,
+        Blow::Restart,
+        Blow::Partition,
+        Blow::SlowVotes,
+        Blow::Pause,
+        Blow::Respite,
+    ];
+    for _ in 0..world.random.below(12) {
+        await_changes(world);
+        let (blow, at) = (
+            *world.random.pick(&blows),
+            world.random.index(world.servers.len()),
+        );
+        deal(world, blow, at, &mut BTreeMap::new());
+        bring_back_some(world);
+    }
+}
+
 /// Draws an ensemble with few requests, so that a run is cheap.
 fn draw(seed: u64) -> Options {
     let mut random = Random::new(seed ^ 0x7043_011e);

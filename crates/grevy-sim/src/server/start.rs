@@ -406,7 +406,7 @@ impl Server {
             };
             let file = format!("s{} {}", self.index, path.display());
             let records = log_file::records(&bytes).0;
-            if !ctx.history.ledger.servers[self.index].ran_alone {
+            if !ctx.history.ledger.servers[self.index].has_parted {
                 p22::check_file(ctx, &file, &records);
             }
             all.extend(records.into_iter().map(|r| (r.zxid, r.entry.into())));

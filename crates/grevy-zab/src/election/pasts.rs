@@ -97,7 +97,7 @@ impl Election {
             let is_strange = || past.is_written() && self.has_newer(own, past);
             own.excludes(self.candidate.id, past, server)
                 || is_strange()
-                || self.is_disputed(own, past)
+                || self.is_disputed(own, server, past)
         })
     }
 
@@ -283,7 +283,7 @@ impl Election {
             }
     }
 
-    /// Whether `leader` is connected, and all other voters have told that they have no data.
+    /// Whether `leader` is not known to be gone, and all other voters have told that they have no data.
     fn are_empty_except(&self, leader: ServerId) -> bool {
         let is_empty = |voter| {
             self.told(voter)
@@ -315,10 +315,11 @@ impl Election {
             self.votes.contains_key(&server) && peer.is_some_and(|peer| !peer.casts_no_vote)
         };
         let is_another = |past: &Past| differ(past.origin.number, known.origin.number);
-        // A server with more is waited for until it can be reached.
+        // A server with more is waited for until it can be reached. One that observes by its own files only repeats others' votes.
         let has_more = |server: ServerId, past: &Past| {
             let length = |past: &Past| (past.epoch, past.end);
-            self.cannot_reach(server) && known.end.is_some() && length(past) > length(known)
+            let matters = self.cannot_reach(server) || past.holds == Holds::Data;
+            matters && known.end.is_some() && length(past) > length(known)
         };
         let brings = |server: ServerId| {
             let has_it = |past: &Past| {
@@ -340,9 +341,13 @@ impl Election {
         // The ensemble may have gone on while `leader` ran alone.
         let has_left = known.origin.departure().is_some();
         let wider = (has_left || voters.may_have_grown(&in_force, tell)).then(all);
+        let voters = match self.config.reconfig {
+            true => voters,
+            false => voters.amid_change(&in_force),
+        };
         let both = wider.iter().chain([&voters]);
         let incomplete = both.filter(|it| !it.are_complete(&in_force, brings, is_empty));
-        let asked = incomplete.flat_map(|it| it.servers().intersection(&in_force).copied());
+        let asked = incomplete.flat_map(|it| it.servers() & &in_force);
         Some(asked.filter(|it| !brings(*it) && !is_empty(*it)).collect())
     }
 

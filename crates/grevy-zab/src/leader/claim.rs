@@ -13,7 +13,7 @@
 //! which may be older than the epoch. A voter may tell of its history only after it has introduced itself. Nothing is refuted before that.
 
 use crate::common::{Common, Timing};
-use crate::past::{Holds, Past};
+use crate::past::{Holds, Origin, Past};
 use crate::time::Time;
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
@@ -169,7 +169,9 @@ impl Claim {
         }
         let mut voters = common.members.voters().into_iter();
         let quorum = &common.members.committed().quorum;
-        if quorum.is_quorum(|server| !objectors.contains(&server)) {
+        if quorum.is_quorum(|server| !objectors.contains(&server))
+            || may_have_missed(common, &objectors)
+        {
             return match voters.any(|server| self.may_come(common, now, server)) {
                 true => Verdict::Doubtful,
                 false => Verdict::Stands,
@@ -188,6 +190,21 @@ impl Claim {
             false => Verdict::Refuted,
         }
     }
+}
+
+/// Whether one of the `objectors` shares this history, and they were no obstacle to a quorum before the last change of `zoo.cfg`.
+fn may_have_missed(common: &Common, objectors: &BTreeSet<ServerId>) -> bool {
+    let shares = |server| {
+        common
+            .pasts
+            .get(server)
+            .is_some_and(|it| it.origin.number == common.number)
+    };
+    let voters = common.members.committed().quorum.voters().len();
+    voters > 2
+        && objectors.len() * 2 == voters
+        && common.number > Origin::BEGUN_ALONE
+        && objectors.iter().any(shares)
 }
 
 #[cfg(test)]

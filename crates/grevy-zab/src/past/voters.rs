@@ -101,6 +101,12 @@ impl Voters {
             && (self.have_handed_over() || old.any(|server| tell(*server) != Some(self)))
     }
 
+    /// Allows for servers whose files named one voter less than the `in_force` ones.
+    pub(crate) fn amid_change(mut self, in_force: &BTreeSet<ServerId>) -> Self {
+        self.enough = self.enough.min(in_force.len().div_ceil(2));
+        self
+    }
+
     /// Whether everything that they have agreed on is known, once those that `bring` their
     /// histories and those that are `empty` are heard. The other voters that are `in_force` might
     /// have agreed on more together with the empty ones, which have forgotten it.

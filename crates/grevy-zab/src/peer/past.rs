@@ -86,10 +86,10 @@ impl Peer {
         }
     }
 
-    /// The voters that have run alone, and may lack acknowledged writes. Known only during an election.
-    pub fn ran_alone(&self) -> BTreeSet<ServerId> {
+    /// The voters that ran alone or were given up, and may lack acknowledged writes. Known only during an election.
+    pub fn parted(&self) -> BTreeSet<ServerId> {
         match &self.role {
-            Role::Looking(election) => election.ran_alone(),
+            Role::Looking(election) => election.parted(),
             _ => BTreeSet::new(),
         }
     }

@@ -406,6 +406,18 @@ fn a_restored_server_with_later_transactions_disputes_a_member_that_ran_alone() 
         peer.step_down(Time(0), "it starts");
         let vote = vote_of_3(1, at(1, 9), &format!("0 3/1\n#alone {}", departure.0));
         peer.handle_notification(Time(0), ServerId(3), &vote);
-        assert_eq!(peer.ran_alone().len(), disputed);
+        assert_eq!(peer.parted().len(), disputed);
+    }
+}
+
+#[test]
+fn only_a_current_note_of_the_same_history_gives_up_a_server() {
+    for (origin, parted) in [("98 -", 1), ("98 - 3@7", 0), ("98 - 3@8", 0), ("99 -", 0)] {
+        let mut peer = member(1, at(1, 3), at(1, 7));
+        (peer.common.number, peer.common.lost) = (98, "3@7".parse().unwrap());
+        peer.set_written(Written::Data);
+        peer.step_down(Time(0), "it starts");
+        peer.handle_notification(Time(0), ServerId(3), &vote_of_3(2, at(2, 9), origin));
+        assert_eq!(peer.parted().len(), parted, "{origin}");
     }
 }

@@ -1,0 +1,85 @@
+//! The operator changes the voters in `zoo.cfg`, one at a time, and restarts server after server. Faults come in between.
+
+use super::turmoil::shake;
+use super::{empty, kill, options, restart, shuffled, step_until};
+use crate::checkers::liveness;
+use crate::ensemble::Ensemble;
+use crate::planted::Bug;
+use crate::rot;
+use crate::run::{Outcome, play};
+use crate::server::Server;
+use crate::world::World;
+use grevy_zab::{EnsembleMembers, Memberships};
+use std::time::Duration;
+
+/// Longest time until all serve with the new files.
+const BOUND: Duration = Duration::from_secs(60);
+
+/// Runs the scene with five servers, of which three to five vote.
+pub fn voters_changed_by_files(seed: u64, bug: Option<Bug>) -> Outcome {
+    let mut options = options(seed, bug);
+    (options.requests, options.clients, options.think) = (u64::MAX, 2, 300_000);
+    if let Some(ensemble) = &mut options.ensemble {
+        (ensemble.observers, ensemble.reconfig) = (2, false);
+        // Any wait for an `initLimit` of an hour shows.
+        ensemble.init_ticks = 18_000;
+    }
+    play(options, |world| {
+        let mut votes = [true, true, true, false, false];
+        world.run_for(Duration::from_secs(2));
+        for _ in 0..3 {
+            let voters = votes.iter().filter(|it| **it).count();
+            let mut order = shuffled(world).into_iter();
+            let changed = order.find(|at| voters > 3 || !votes[*at]).unwrap_or(0);
+            votes[changed] = !votes[changed];
+            if !roll_out(world, &members(&votes)) {
+                return;
+            }
+        }
+        liveness::await_recovery(world, BOUND);
+        world.finish();
+    })
+}
+
+fn members(votes: &[bool]) -> EnsembleMembers {
+    let lines = votes.iter().enumerate();
+    let text: String = lines
+        .map(|(at, votes)| Ensemble::line(at, !votes) + "\n")
+        .collect();
+    EnsembleMembers::parse(&text).expect("a text of our own")
+}
+
+/// Restarts each server with the `next` members. Returns whether all serve afterwards.
+fn roll_out(world: &mut World, next: &EnsembleMembers) -> bool {
+    // Checkers count with the odd number of voters. Each quorum of the even number is one there, too.
+    if next.quorum.voters().len() % 2 == 1 {
+        world.ctx.history.membership = Some(next.clone());
+    }
+    world.clients.iter_mut().for_each(|it| it.quiet = false);
+    for at in shuffled(world) {
+        let any = world.random.index(world.servers.len());
+        let are_whole = !world
+            .servers
+            .iter()
+            .any(|it| rot::is_struck(it, &world.ctx));
+        if are_whole
+            && rot::may_lose_disk(&world.servers, any, &world.ctx)
+            && world.random.one_in(2)
+        {
+            empty(world, any);
+            restart(world, any);
+        }
+        kill(world, at);
+        world.servers[at].members = Some(Memberships::new(next.clone()));
+        restart(world, at);
+        shake(world);
+    }
+    world.heal();
+    let serves = |it: &Server| it.serves() && it.node().is_some_and(|it| it.peer().part().serves());
+    let served = step_until(world, BOUND, |it| it.servers.iter().all(serves));
+    if served.is_none() {
+        let what = format!("not all servers serve {BOUND:?} after a change of their files");
+        world.ctx.history.violate("L1", what);
+    }
+    world.ctx.history.violations.is_empty()
+}
