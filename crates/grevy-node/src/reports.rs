@@ -137,7 +137,7 @@ impl Node {
         self.peer.send(leader, Packet::Ping { zxid, heard });
     }
 
-    /// Names the clients that have stayed through an election, without waiting for a ping. Only then does the leader await late reports of them.
+    /// Names the clients that have stayed through an election, without waiting for a ping. The leader awaits late reports only for sessions that one has named.
     pub(crate) fn report_kept_clients(&mut self, now: Now, clients: &impl Clients) {
         if let Some(leader) = self.peer.leader_link()
             && self.has_grevy_leader()

@@ -23,7 +23,7 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// Least remaining time for which another server is worth a try.
+/// Least remaining time for which a further server is worth a try.
 const LEAST_ATTEMPT: Duration = Duration::from_millis(250);
 
 /// A hold, and the time until which nobody else can have it. See [`Hold::tenure`].
@@ -178,7 +178,8 @@ impl Tenure<'_> {
             let due = self.until.checked_sub(self.notice()).unwrap_or(self.until);
             let asked = next_question.max(Instant::now());
             let halfway = asked + due.saturating_duration_since(asked) / 2;
-            let may_change = self.changes_servers && halfway + LEAST_ATTEMPT <= due;
+            let may_change =
+                self.changes_servers && (!has_changed || halfway + LEAST_ATTEMPT <= due);
             tokio::select! {
                 biased;
                 () = sleep_until(due) => return Ending {

@@ -25,7 +25,7 @@ impl From<Vec<HostPort>> for Addresses {
 }
 
 /// The addresses to try for a server. `configured`: those in the configuration. `seen`: the address
-/// from which it last called. `own`: the addresses of this server's own port of the same kind.
+/// from which it last called, or at which it answered. `own`: the addresses of this server's own port of the same kind.
 pub fn addresses(configured: &[HostPort], seen: Option<IpAddr>, own: &[HostPort]) -> Addresses {
     let seen = seen.filter(|seen| !seen.is_loopback());
     let mut addresses = Addresses::default();

@@ -17,17 +17,20 @@ impl Election {
     /// Whether a known history went on without `server`. Such a server also refuses its own election, because its
     /// electors may have taken up the vote without hearing its summary.
     pub(super) fn has_parted(&self, server: ServerId) -> bool {
-        let mut all = self.pasts.values().chain(&self.past);
-        all.any(|history| self.went_on_without(history, server))
+        let mut tellers = self.pasts.keys().chain([&self.candidate.id]);
+        tellers.any(|teller| self.went_on_without(*teller, server))
     }
 
     /// Whether this server, with the history `own`, must not vote for `server`, which has `past`.
     pub(super) fn is_disputed(&self, own: &Past, server: ServerId, past: &Past) -> bool {
         // A server that may have lost data leaves the choice to the operator.
         let is_unsure = matches!(own.holds, Holds::Nothing | Holds::Remains);
-        let mut written = self.pasts.iter().filter(|(_, it)| it.is_written());
-        self.has_parted(server)
-            || is_unsure && written.any(|(rival, _)| self.went_on_without(past, *rival))
+        let is_rival = |(rival, its): (&ServerId, &Past)| {
+            let may_have_more =
+                its.origin.departure().is_some() || (its.epoch, its.end) > (past.epoch, past.end);
+            its.is_written() && may_have_more && self.went_on_without(server, *rival)
+        };
+        self.has_parted(server) || is_unsure && self.pasts.iter().any(is_rival)
     }
 
     /// Forgets the vote of a disconnected server during a dispute. Without the server's summary, its vote would look harmless.
@@ -38,17 +41,26 @@ impl Election {
         }
     }
 
-    /// Whether `history` may have acknowledged writes that `server` lacks, however long that one's log is.
-    fn went_on_without(&self, history: &Past, server: ServerId) -> bool {
-        let Some(its) = self.past_of(server).filter(|it| it.holds != Holds::Nothing) else {
+    /// Whether `teller` may have acknowledged writes that `server` lacks, however long that one's log is.
+    fn went_on_without(&self, teller: ServerId, server: ServerId) -> bool {
+        let takes_part = |it: &&Past| match it.holds {
+            Holds::Nothing => false,
+            Holds::Remains => it.end.is_some(),
+            _ => true,
+        };
+        let Some((history, its)) = self
+            .past_of(teller)
+            .zip(self.past_of(server).filter(takes_part))
+        else {
             return false;
         };
         // Transactions that too few servers have were never acknowledged.
         let lacks_them = |it: &Past| it.is_written() && it.shared_end() <= its.shared_end();
         let may_have = |voter| !self.past_of(voter).is_some_and(lacks_them);
         let quorum = &self.memberships.committed().quorum;
-        has_given_up(history, server, its)
-            || history.went_on_without(its) && quorum.is_quorum(may_have)
+        // Two servers that have given up each other only refuse each other's votes.
+        let is_given_up = has_given_up(history, server, its) && !has_given_up(its, teller, history);
+        is_given_up || history.went_on_without(its) && quorum.is_quorum(may_have)
     }
 }
 

@@ -318,7 +318,8 @@ impl Election {
         // A server with more is waited for until it can be reached. One that observes by its own files only repeats others' votes.
         let has_more = |server: ServerId, past: &Past| {
             let length = |past: &Past| (past.epoch, past.end);
-            let matters = self.cannot_reach(server) || past.holds == Holds::Data;
+            let has_weight = self.memberships.committed().quorum.weight(server) > 0;
+            let matters = self.cannot_reach(server) || has_weight && past.holds == Holds::Data;
             matters && known.end.is_some() && length(past) > length(known)
         };
         let brings = |server: ServerId| {

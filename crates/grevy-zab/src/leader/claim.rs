@@ -192,7 +192,7 @@ impl Claim {
     }
 }
 
-/// Whether one of the `objectors` shares this history, and they were no obstacle to a quorum before the last change of `zoo.cfg`.
+/// Whether one of the `objectors` shares this history, and they would be a minority with one voter more or less in `zoo.cfg`.
 fn may_have_missed(common: &Common, objectors: &BTreeSet<ServerId>) -> bool {
     let shares = |server| {
         common
@@ -201,7 +201,8 @@ fn may_have_missed(common: &Common, objectors: &BTreeSet<ServerId>) -> bool {
             .is_some_and(|it| it.origin.number == common.number)
     };
     let voters = common.members.committed().quorum.voters().len();
-    voters > 2
+    !common.reconfig
+        && voters > 2
         && objectors.len() * 2 == voters
         && common.number > Origin::BEGUN_ALONE
         && objectors.iter().any(shares)

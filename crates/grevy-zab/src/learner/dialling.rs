@@ -31,6 +31,18 @@ impl Learner {
         self.phase == Phase::Introduced
     }
 
+    /// Whether a Grevy leader serves nobody, and neither NEWLEADER nor a snapshot has come, while the voters that were heard could elect another one.
+    pub fn has_waited_in_vain(&self, common: &Common) -> bool {
+        let past = common.pasts.get(&self.leader);
+        let is_heard =
+            |it| it == common.me || it != self.leader && !common.silent_voters.contains(&it);
+        past.is_some_and(|it| it.run != 0 && it.served_in < self.epoch)
+            && matches!(self.phase, Phase::Promised | Phase::Synchronising)
+            && self.snapshot.is_none()
+            && !common.has_nothing()
+            && common.members.is_quorum(is_heard)
+    }
+
     /// Plans another attempt after a lost connection, if a Java leader may not listen yet. Returns whether there will be one.
     ///
     /// A proxy accepts such a connection, and then ends it. The leader would wait `initLimit` for a learner that gives up.

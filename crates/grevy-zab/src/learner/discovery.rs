@@ -49,8 +49,13 @@ impl Learner {
         self.history = number;
         let told = common.pasts.get(&self.leader);
         let leaves_out = |past: &Past| past.origin.lost.leaves_out(common.me, &common.lost);
-        if self.kind != LearnerKind::Healing && common.is_written() && told.is_some_and(leaves_out)
-        {
+        let has_data = self.kind != LearnerKind::Healing && common.is_written();
+        // This server may have taken up the vote from others. Only the leader's word keeps it out for good.
+        let is_unheard = told.is_none() && common.may_be_grevy(self.leader);
+        if has_data && is_unheard && common.pasts.values().any(leaves_out) {
+            return Err(RoleEnded("the ensemble may have gone on without this server, and the leader has not told yet".into()));
+        }
+        if has_data && told.is_some_and(leaves_out) {
             common.is_kept_out = true;
             return Err(RoleEnded(
                 "the ensemble has gone on without this server".into(),

@@ -20,9 +20,6 @@ impl Peer {
         }
         self.hear_past(now, from, message);
         self.hear_behind_link(from);
-        if message.state == PeerState::Looking && self.is_restarted_leader(from) {
-            self.look(now, format!("server {}, the leader, has restarted", from.0));
-        }
         match self.role {
             Role::Draining { .. } => self.heard.hear(now, from, message),
             Role::Leading(_) | Role::Learning(_) => {
@@ -55,19 +52,6 @@ impl Peer {
             }
         }
         self.advance(now);
-    }
-
-    /// Whether `server` leads this learner, and tells of a process that has the epoch only from its files. The connection to a lost machine may stay open.
-    fn is_restarted_leader(&self, server: ServerId) -> bool {
-        let (Role::Learning(learner), Some(past)) = (&self.role, self.common.pasts.get(&server))
-        else {
-            return false;
-        };
-        let epoch = learner.epoch();
-        learner.leader == server
-            && learner.serves()
-            && past.epoch >= i64::from(epoch.0)
-            && past.served_in < epoch
     }
 
     /// Notes that the election connection to `server` came up or went down.

@@ -202,13 +202,10 @@ impl Peer {
                 let has_failed =
                     !learner.serves() && now - self.found_at >= self.common.agreement() / 2;
                 let (server, port) = (learner.dials(), learner.port_name());
-                let past = self.common.pasts.get(&server);
-                let serves_nobody =
-                    past.is_some_and(|it| it.run != 0 && it.served_in < learner.epoch());
                 if has_failed && learner.is_unanswered() {
                     let text = format!("server {} has not answered on its {port}", server.0);
                     self.look_without(now, server, text);
-                } else if has_failed && serves_nobody && !self.common.has_nothing() {
+                } else if has_failed && learner.has_waited_in_vain(&self.common) {
                     let text = format!(
                         "server {} was elected, but has not begun to serve; if this repeats, check that large packets pass (MTU)",
                         server.0

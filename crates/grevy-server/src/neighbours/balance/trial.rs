@@ -5,30 +5,26 @@
 
 use grevy_proto::SessionId;
 use std::time::{Duration, Instant};
-use tracing::warn;
+use tracing::info;
 
 /// Gain of connections that proves that clients arrive. A single one may be a health check.
 const PROOF: usize = 2;
-/// Longest wait for a moved client. Missing connections may also belong to clients that have left for good.
+/// Time after which a moved client has arrived, or has lost its session.
 const PATIENCE: Duration = Duration::from_secs(45);
-/// Time within which a moved client arrives unless it has met a silent server.
-const PROMPT: Duration = Duration::from_secs(3);
-/// Number of prompt arrivals in a row that count as proof, too. Clients may not know the emptiest server at all.
-const STREAK: usize = 10;
+/// Number of surviving sessions that count as proof, too. Clients may not know the emptiest server at all.
+const SCOUTS: usize = 10;
 
 /// The evidence since this server began to move clients.
 #[derive(Debug)]
 pub(super) struct Trial {
     /// The lowest number of connections that the emptiest server has had.
     least: usize,
-    /// The number of all servers' connections when a client last could go, and that time.
+    /// The number of all servers' connections when the last scout could go, and that time.
     complete: (usize, Instant),
-    /// A session that was moved in the last step, until its client has arrived.
-    scout: Option<SessionId>,
-    /// Number of scouts in a row that have arrived promptly.
-    streak: usize,
-    /// Whether a scout has lost its session.
-    has_failed: bool,
+    /// The first sessions that were moved.
+    scouts: Vec<SessionId>,
+    /// Whether all scouts have survived; `None` until that is known.
+    verdict: Option<bool>,
 }
 
 impl Trial {
@@ -36,46 +32,46 @@ impl Trial {
         Self {
             least,
             complete: (0, now),
-            scout: None,
-            streak: 0,
-            has_failed: false,
+            scouts: Vec::new(),
+            verdict: None,
         }
     }
 
     /// Returns how many clients may go now. The emptiest server has `least` connections, and all have `total`.
     pub fn allow(&mut self, now: Instant, least: usize, total: usize) -> usize {
         let (expected, since) = self.complete;
-        let is_over = total >= expected || now >= since + PATIENCE;
-        if self.scout.take_if(|_| is_over).is_some() && self.streak < STREAK {
-            self.streak = if now < since + PROMPT {
-                self.streak + 1
-            } else {
-                0
-            };
+        let (has_waited, are_out) = (now >= since + PATIENCE, self.scouts.len() == SCOUTS);
+        if has_waited && are_out {
+            self.verdict.get_or_insert(true);
         }
         self.least = self.least.min(least);
-        let allowed = match least - self.least {
-            _ if self.streak == STREAK => usize::MAX,
-            gain @ PROOF.. => gain.saturating_mul(gain),
-            _ if self.scout.is_some() || self.has_failed => return 0,
-            _ => 1,
-        };
-        (self.complete, self.scout) = ((total, now), None);
-        allowed
+        match (self.verdict, least - self.least) {
+            (Some(true), _) => usize::MAX,
+            (_, gain @ PROOF..) => gain.saturating_mul(gain),
+            // Other clients come and go, so the total is only a hint that the last scout has arrived.
+            (None, _) if !are_out && (total >= expected || has_waited) => {
+                self.complete = (total, now);
+                1
+            }
+            _ => 0,
+        }
     }
 
     /// Notes the sessions that were moved.
     pub fn sent(&mut self, sessions: &[SessionId]) {
-        self.scout = sessions.first().copied();
+        let room = SCOUTS - self.scouts.len();
+        self.scouts.extend(sessions.iter().take(room));
     }
 
-    /// Gives up if the session of the awaited client has ended.
+    /// Gives up if the session of a scout has ended.
     pub fn look_for_end(&mut self, lives: impl Fn(SessionId) -> bool) {
-        if let Some(session) = self.scout.take_if(|it| !lives(*it)) {
-            self.has_failed = true;
-            warn!(
-                "session {session} has ended after this server sent its client away to balance the load. No more clients \
-                 are moved until the emptiest server gains some. Check that clients can reach every server"
+        if self.verdict.is_none()
+            && let Some(session) = self.scouts.iter().find(|it| !lives(**it))
+        {
+            self.verdict = Some(false);
+            info!(
+                "session {session} has ended after its client was moved to balance the load. Others move only if the \
+                 emptiest server gains clients. If the session has expired, check that clients can reach every server"
             );
         }
     }
@@ -113,13 +109,16 @@ mod tests {
     }
 
     #[test]
-    fn prompt_arrivals_at_other_servers_are_proof_even_if_these_sessions_end_later() {
-        let (mut trial, start) = begun();
-        for _ in 1..STREAK {
-            assert_eq!(trial.allow(start, 0, 100), 1);
-            trial.look_for_end(|_| false);
-            trial.sent(&[SessionId(8)]);
+    fn a_growing_total_proves_nothing_until_ten_sessions_have_survived() {
+        for (survive, allowed) in [(true, usize::MAX), (false, 0)] {
+            let (mut trial, start) = begun();
+            for step in 1..SCOUTS {
+                assert_eq!(trial.allow(start, 0, 100 + step), 1);
+                trial.sent(&[SessionId(8)]);
+            }
+            assert_eq!(trial.allow(start, 0, 200), 0);
+            trial.look_for_end(|_| survive);
+            assert_eq!(trial.allow(start + PATIENCE, 0, 200), allowed);
         }
-        assert_eq!(trial.allow(start, 0, 100), usize::MAX);
     }
 }

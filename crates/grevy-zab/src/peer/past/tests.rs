@@ -412,7 +412,13 @@ fn a_restored_server_with_later_transactions_disputes_a_member_that_ran_alone() 
 
 #[test]
 fn only_a_current_note_of_the_same_history_gives_up_a_server() {
-    for (origin, parted) in [("98 -", 1), ("98 - 3@7", 0), ("98 - 3@8", 0), ("99 -", 0)] {
+    for (origin, parted) in [
+        ("98 -", 1),
+        ("98 - 3@7", 0),
+        ("98 - 3@8", 0),
+        ("98 - 1@8", 0),
+        ("99 -", 0),
+    ] {
         let mut peer = member(1, at(1, 3), at(1, 7));
         (peer.common.number, peer.common.lost) = (98, "3@7".parse().unwrap());
         peer.set_written(Written::Data);
