@@ -565,7 +565,7 @@ fn a_member_that_ran_alone_replaces_no_acknowledged_write() {
 
 #[test]
 fn a_server_that_was_given_up_replaces_no_acknowledged_write() {
-    let seeds = [1, 2, 3, 4, 8, 52, 109, 871];
+    let seeds = [1, 2, 3, 4, 8, 52, 109, 356, 871];
     passes_and_finds(lost_server_returns, &seeds, Bug::MistakesHistories);
 }
 

@@ -76,6 +76,8 @@ pub(crate) struct Learner {
     config: Option<Arc<EnsembleMembers>>,
     /// Servers without which the leader's history goes on.
     lost: Lost,
+    /// Whether this server came with data that clients have written, and does not doubt that data.
+    brought_data: bool,
     /// Whether UPTODATE came before this server had acknowledged NEWLEADER: a quorum of others had.
     is_established: bool,
     healed: bool,
@@ -146,6 +148,7 @@ impl Learner {
             settles_at: Zxid(-1),
             config: None,
             lost: Lost::default(),
+            brought_data: false,
             is_established: false,
             healed: false,
             is_needed: false,

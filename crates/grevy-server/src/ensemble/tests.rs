@@ -435,6 +435,16 @@ fn outlook_names_the_servers_that_are_missing() {
 }
 
 #[test]
+fn outlook_names_a_leader_that_only_others_reach() {
+    let mut member = Member::new();
+    member.connected(1, true);
+    member.connected(2, false);
+    member.hear(1, PeerState::Following, 2);
+    let said = outlook(member.node.peer());
+    assert!(said.contains("server 2, which it cannot reach"), "{said}");
+}
+
+#[test]
 fn latencies_of_proposals_are_measured() {
     let mut member = Member::new();
     member.lead();

@@ -49,17 +49,14 @@ impl Learner {
         self.history = number;
         let told = common.pasts.get(&self.leader);
         let leaves_out = |past: &Past| past.origin.lost.leaves_out(common.me, &common.lost);
-        let has_data = self.kind != LearnerKind::Healing && common.is_written();
+        self.brought_data = self.kind != LearnerKind::Healing && common.is_written();
         // This server may have taken up the vote from others. Only the leader's word keeps it out for good.
         let is_unheard = told.is_none() && common.may_be_grevy(self.leader);
-        if has_data && is_unheard && common.pasts.values().any(leaves_out) {
+        if self.brought_data && is_unheard && common.pasts.values().any(leaves_out) {
             return Err(RoleEnded("the ensemble may have gone on without this server, and the leader has not told yet".into()));
         }
-        if has_data && told.is_some_and(leaves_out) {
-            common.is_kept_out = true;
-            return Err(RoleEnded(
-                "the ensemble has gone on without this server".into(),
-            ));
+        if self.brought_data && told.is_some_and(leaves_out) {
+            return Err(given_up(common));
         }
         if self.kind == LearnerKind::Healing || !differ(common.number, number) {
             return Ok(());
@@ -170,4 +167,10 @@ impl Learner {
     fn may_understate(&self, common: &Common, current_epoch: Option<Epoch>) -> bool {
         current_epoch.is_none_or(|epoch| self.advertised >= (i64::from(epoch.0), common.durable))
     }
+}
+
+/// Keeps this server out, because the operator has let its ensemble go on without it.
+pub(super) fn given_up(common: &mut Common) -> RoleEnded {
+    common.is_kept_out = true;
+    RoleEnded("the ensemble has gone on without this server".into())
 }

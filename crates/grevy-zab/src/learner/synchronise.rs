@@ -4,6 +4,7 @@
 //! are they known to be committed. So the state in memory never runs ahead of what a quorum holds
 //! (ZOOKEEPER-5094).
 
+use super::discovery::given_up;
 use super::replaced::{lost, warn_of_replacement};
 use super::{Learner, LearnerKind, Phase, Snapshot};
 use crate::common::{Common, RoleEnded};
@@ -128,6 +129,10 @@ impl Learner {
             None if !common.pasts.contains_key(&self.leader) => common.lost.clone(),
             told => told.unwrap_or_default(),
         };
+        // The leader's summary on the election port may have been an old one.
+        if self.brought_data && self.lost.leaves_out(common.me, &common.lost) {
+            return Err(given_up(common));
+        }
         // Leaders before 3.5 send no configuration.
         if config.len() > 1 {
             match EnsembleMembers::parse(config) {
