@@ -80,6 +80,20 @@ fn snapshot(store: &Store, tree: &mut Tree) -> Result<(), DiskError> {
     Ok(())
 }
 
+/// Returns a header and the log's entry for a transaction that a scene makes up.
+pub(crate) fn encoded(zxid: Zxid, txn: &Txn<'_>) -> (TxnHeader, Vec<u8>) {
+    let header = TxnHeader {
+        session: SessionId(1),
+        cxid: Xid(1),
+        zxid,
+        time: 0,
+        op: txn.op().wire(),
+    };
+    let mut entry = Vec::new();
+    encode_entry(&header, txn, None, &mut entry);
+    (header, entry)
+}
+
 /// Applies a write, and appends it to the log.
 fn write(tree: &mut Tree, log: &mut Log, random: &mut Random) {
     let zxid = tree.last_zxid().next();
@@ -100,15 +114,7 @@ fn write(tree: &mut Tree, log: &mut Log, random: &mut Random) {
             reconfig: false,
         }),
     };
-    let header = TxnHeader {
-        session: SessionId(1),
-        cxid: Xid(1),
-        zxid,
-        time: 0,
-        op: txn.op().wire(),
-    };
-    let mut entry = Vec::new();
-    encode_entry(&header, &txn, None, &mut entry);
+    let (header, entry) = encoded(zxid, &txn);
     tree.apply(&header, &txn, &mut |_| {});
     log.append(zxid, &entry).expect("an intact disk");
 }

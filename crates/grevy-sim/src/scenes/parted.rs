@@ -6,10 +6,11 @@ use super::{empty, options, restart, shuffled, step_until, stop};
 use crate::options::Options;
 use crate::planted::Bug;
 use crate::run::{Outcome, play};
+use crate::scene::encoded;
 use crate::server::save_origin;
 use crate::world::World;
-use grevy_proto::txn::{CreateKind, CreateTxn, Txn, TxnHeader, encode_entry};
-use grevy_proto::{Acl, Epoch, SessionId, Xid, Zxid};
+use grevy_proto::txn::{CreateKind, CreateTxn, Txn};
+use grevy_proto::{Acl, Epoch, Zxid};
 use grevy_zab::{Origin, Peer};
 use std::error::Error;
 use std::time::Duration;
@@ -159,14 +160,5 @@ fn creation(zxid: Zxid) -> Vec<u8> {
         kind: CreateKind::Plain { ephemeral: false },
         parent_cversion: -1,
     });
-    let header = TxnHeader {
-        session: SessionId(1),
-        cxid: Xid(1),
-        zxid,
-        time: 0,
-        op: txn.op().wire(),
-    };
-    let mut entry = Vec::new();
-    encode_entry(&header, &txn, None, &mut entry);
-    entry
+    encoded(zxid, &txn).1
 }

@@ -348,7 +348,7 @@ impl Election {
         };
         let both = wider.iter().chain([&voters]);
         let incomplete = both.filter(|it| !it.are_complete(&in_force, brings, is_empty));
-        let asked = incomplete.flat_map(|it| it.servers() & &in_force);
+        let asked = incomplete.flat_map(|it| it.servers().intersection(&in_force).copied());
         Some(asked.filter(|it| !brings(*it) && !is_empty(*it)).collect())
     }
 

@@ -427,3 +427,19 @@ fn only_a_current_note_of_the_same_history_gives_up_a_server() {
         assert_eq!(peer.parted().len(), parted, "{origin}");
     }
 }
+
+#[test]
+fn an_empty_server_votes_beside_a_given_up_one_unless_that_has_the_longer_history() {
+    for (given_up, expected) in [(at(1, 4), Some(ServerId(2))), (at(1, 6), None)] {
+        let mut peer = crate::testing::empty_among(3);
+        peer.common.run = 7;
+        peer.step_down(Time(0), "it starts");
+        for (from, end, origin) in [(2, at(1, 5), "98 - 3@7"), (3, given_up, "98 -")] {
+            let mut vote = says(PeerState::Looking, from, end);
+            let summary = format!("version=0\n#history data 1 5 7 {} {origin}", end.0);
+            (vote.round, vote.config) = (2, Some(summary.into()));
+            peer.handle_notification(Time(0), ServerId(from), &vote);
+        }
+        assert_eq!(peer.candidate(), expected, "{given_up}");
+    }
+}
