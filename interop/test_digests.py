@@ -68,7 +68,7 @@ def test_a_java_snapshot_that_is_taken_during_writes_causes_no_mismatch(new_ense
                 client.ok(Op.SET_ACL, records.set_acl(path))
         joined.result()
     ensemble.await_same()
-    assert ensemble.log_says(1, "receiving the leader's snapshot")
+    ensemble.await_log(1, "receiving the leader's snapshot")
     assert int(fields(ask(ensemble[1].port, "mntr"), "\t")["zk_digest_mismatches_count"]) == 0
 
 

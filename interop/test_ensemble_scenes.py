@@ -51,7 +51,7 @@ def laggard(new_ensemble):
     ensemble = new_ensemble("own", "own", "own", config=CONFIG).start_led_by(3)
     client = open_session(ensemble.port(3))
     create(client, "/before", 5)
-    ensemble.await_same()
+    ensemble.await_same_on_disk()
     ensemble.kill(1)
     create(client, "/acknowledged", 20)
     ensemble.kill(3, 2)

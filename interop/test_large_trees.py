@@ -88,6 +88,8 @@ def test_a_snapshot_replaces_a_large_tree_without_memory_for_both(large):
 @pytest.mark.parametrize("large, how", [("built", "A copy is kept"), ("beside java", "taking back")], indirect=["large"])
 def test_a_killed_leader_takes_back_its_last_write_without_memory_for_two_trees(large, how):
     with connected(large.port(2)) as wire:
+        # With equal logs, server 3 wins the next election. Opening the session is a transaction, too.
+        large.await_same_on_disk()
         large.pause(1)
         large.pause(3)
         wire.send(Op.CREATE, records.create("/never-agreed"))

@@ -98,7 +98,7 @@ def test_server_that_returns_under_load_gets_the_log_and_no_snapshot(new_ensembl
     ensemble = new_ensemble(behind, "own", "own", properties=properties).start_led_by(3)
     client = open_session(ensemble.port(3))
     create_many(client, "/before", 1500)
-    ensemble.await_same()
+    ensemble.await_same_on_disk()
 
     def snapshots_sent():
         return fourletter.fields(fourletter.ask(ensemble.port(3), "mntr"), "\t")["zk_snap_count"]

@@ -29,10 +29,10 @@ def observed(request, new_ensemble):
     return new_ensemble(*MIXES[request.param], observers={4}, config=config, hosts=True).start_led_by(3)
 
 
-def master(ensemble) -> int | None:
-    """Returns the server that the observer is connected to."""
-    told = fields(ask(ensemble[4].port, "mntr"), "\t")
-    return int(told["zk_observer_master_id"]) if "zk_observer_master_id" in told else None
+def master(ensemble) -> int:
+    """Returns the server that the observer is connected to, as soon as there is one."""
+    port = ensemble[4].port
+    return int(wait_until(lambda: fields(ask(port, "mntr"), "\t")["zk_observer_master_id"], "it has a master"))
 
 
 def test_observer_connects_to_a_follower(observed):

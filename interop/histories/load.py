@@ -107,13 +107,12 @@ class Load:
         """Reads a server's files, after it has applied the transaction `last`."""
         server = self.ensemble[sid]
 
-        def read() -> Disk:
-            return read_disk(server.data, server.kind, self._archives[sid])
+        def read() -> Disk | None:
+            disk = read_disk(server.data, server.kind, self._archives[sid])
+            return disk if disk.reaches(last) else None
 
-        if server.kind == "java":
-            # A Java follower applies what a quorum has logged, while its own log may still be behind.
-            wait_until(lambda: read().reaches(last), f"the files of {server} have the transaction {last:#x}")
-        return read()
+        # A server applies what a quorum has logged, while its own log may still be behind.
+        return wait_until(read, f"the files of {server} have the transaction {last:#x}")
 
     def _slow_down_at(self, moment: float):
         for client in self.clients:
