@@ -162,8 +162,8 @@ impl Connector {
         self
     }
 
-    /// Logs in with Kerberos on each connection, before any request. If a server refuses, the session
-    /// ends as [`AuthFailed`](Error::AuthFailed).
+    /// Logs in with Kerberos on each connection, before any request. A refused ticket is replaced.
+    /// If that server refuses the fresh one, too, the session ends as [`AuthFailed`](Error::AuthFailed).
     ///
     /// ```no_run
     /// # fn example() -> Result<(), Box<dyn std::error::Error>> {

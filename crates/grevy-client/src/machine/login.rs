@@ -47,6 +47,12 @@ pub trait Tickets: fmt::Debug + Send + Sync {
 pub(super) struct Login {
     method: Option<Method>,
     under_way: Option<UnderWay>,
+    /// Hosts that have refused a ticket since the last login. Their next tickets are fresh.
+    #[cfg(feature = "kerberos")]
+    refusing: Vec<String>,
+    /// Whether a server has ever accepted a ticket of this session.
+    #[cfg(feature = "kerberos")]
+    was_accepted: bool,
 }
 
 #[derive(Debug)]
@@ -119,7 +125,7 @@ impl<T> Session<T> {
         Ok(true)
     }
 
-    /// Handles the server's next token. The error says how the server broke the protocol.
+    /// Handles the server's next token. The error says why the connection must end.
     pub(super) fn handle_token(&mut self, bytes: &[u8], now: Time) -> Result<(), String> {
         let unreadable = |error| format!("the server sent a message that cannot be read: {error}");
         let mut reader = Reader::new(bytes);
@@ -130,6 +136,10 @@ impl<T> Session<T> {
         match ErrorCode::from_wire(header.err) {
             Some(ErrorCode::Ok) => {}
             Some(ErrorCode::AuthFailed | ErrorCode::SessionClosedRequireSaslAuth) => {
+                #[cfg(feature = "kerberos")]
+                if self.replace_ticket() {
+                    return Err("the server refuses the Kerberos ticket; its log says why".into());
+                }
                 self.refuse();
                 return Ok(());
             }
@@ -141,6 +151,8 @@ impl<T> Session<T> {
             (Exchange::Kerberos(mut exchange), token) => {
                 let answer = exchange.step(token).map_err(|error| error.to_string())?;
                 let Answer::Send(answer) = answer else {
+                    self.login.refusing.clear();
+                    self.login.was_accepted = true;
                     self.serve(is_read_only, now);
                     return Ok(());
                 };
@@ -198,11 +210,26 @@ impl<T> Session<T> {
         }
     }
 
-    fn refuse(&mut self) {
-        #[cfg(feature = "kerberos")]
-        if let Some(Method::Tickets(tickets)) = &self.login.method {
-            tickets.forget(self.host());
+    /// Forgets a refused ticket, which may be older than the server's keys. Returns whether to try a fresh one.
+    #[cfg(feature = "kerberos")]
+    fn replace_ticket(&mut self) -> bool {
+        let Some(Method::Tickets(tickets)) = &self.login.method else {
+            return false;
+        };
+        let host = self.host().to_owned();
+        tickets.forget(&host);
+        if self.login.refusing.contains(&host) {
+            return false;
         }
+        self.login.refusing.push(host);
+        // Programs may give up after the first round, so that round must settle the login.
+        if !self.login.was_accepted {
+            self.servers.repeat();
+        }
+        true
+    }
+
+    fn refuse(&mut self) {
         self.end(SessionState::AuthFailed, &Failure::AuthFailed);
     }
 

@@ -53,6 +53,13 @@ impl Servers {
         self.next = (self.next + len - 1) % len;
     }
 
+    /// Gives the last returned server another attempt in this round.
+    #[cfg(feature = "kerberos")]
+    pub fn repeat(&mut self) {
+        self.step_back();
+        self.tried = self.tried.saturating_sub(1);
+    }
+
     /// Returns whether every server was tried without success. If so, a new round starts.
     pub fn round_ends(&mut self) -> bool {
         let ends = self.tried >= self.ring.len();

@@ -149,35 +149,59 @@ mod kerberos {
         (driver, tickets, TestHost::new(&kdc, &["zookeeper/a"]))
     }
 
+    fn accept_ticket(driver: &mut Driver, host: &TestHost) {
+        let mut acceptor = Acceptor::new(b"server");
+        loop {
+            let (xid, token) = token_sent(driver);
+            match acceptor.step(&token, host).expect("a good token") {
+                Step::Continue(token) => reply(driver, xid, ErrorCode::Ok, Some(&token)),
+                Step::Done { client, .. } => {
+                    assert_eq!(client.to_string(), "bob@EX");
+                    reply(driver, xid, ErrorCode::Ok, None);
+                    break;
+                }
+            }
+        }
+    }
+
     #[test]
     fn both_sides_prove_themselves_before_the_first_request() {
         let (mut driver, _, host) = start("a");
         driver.request(OpCode::GetData, 1);
         assert_eq!(driver.connect(false), []);
-        let mut acceptor = Acceptor::new(b"server");
-        loop {
-            let (xid, token) = token_sent(&mut driver);
-            match acceptor.step(&token, &host).expect("a good token") {
-                Step::Continue(token) => reply(&mut driver, xid, ErrorCode::Ok, Some(&token)),
-                Step::Done { client, .. } => {
-                    assert_eq!(client.to_string(), "bob@EX");
-                    reply(&mut driver, xid, ErrorCode::Ok, None);
-                    break;
-                }
-            }
-        }
+        accept_ticket(&mut driver, &host);
         assert_eq!(driver.actions(), [Action::State(SessionState::Connected)]);
         assert_eq!(driver.sent_ops(), [(4, OpCode::GetData)]);
     }
 
     #[test]
-    fn a_refused_ticket_is_forgotten() {
+    fn a_session_outlives_each_change_of_the_servers_keys() {
+        let (mut driver, tickets, host) = start("a");
+        driver.connect(false);
+        accept_ticket(&mut driver, &host);
+        for _ in 0..2 {
+            driver.lose();
+            driver.connect(false);
+            answer(&mut driver, ErrorCode::AuthFailed, None);
+            assert_eq!(driver.actions()[0], Action::Disconnect);
+            driver.connect(false);
+            accept_ticket(&mut driver, &host);
+            assert_eq!(driver.actions(), [Action::State(SessionState::Connected)]);
+        }
+        assert_eq!(*tickets.1.lock().unwrap(), ["a", "a"]);
+    }
+
+    #[test]
+    fn a_refused_fresh_ticket_ends_the_session() {
         let (mut driver, tickets, _) = start("a");
+        driver.connect(false);
+        answer(&mut driver, ErrorCode::AuthFailed, None);
+        assert_eq!(driver.actions(), [Action::Disconnect]);
         driver.connect(false);
         answer(&mut driver, ErrorCode::AuthFailed, None);
         let failed = [Action::State(SessionState::AuthFailed), Action::Disconnect];
         assert_eq!(driver.actions(), failed);
-        assert_eq!(*tickets.1.lock().unwrap(), ["a"]);
+        assert_eq!(*tickets.1.lock().unwrap(), ["a", "a"]);
     }
 
     #[test]
