@@ -98,6 +98,9 @@ pub(crate) struct Driver {
     start: Instant,
     link: Link,
     security: Security,
+    /// The task that keeps Kerberos tickets fresh. Dropping the set ends it.
+    #[cfg(feature = "kerberos")]
+    refreshing: tokio::task::JoinSet<()>,
     /// The DNS service that lists the servers, if the connection string names one.
     service: Option<Service>,
     probe: Option<Pin<Box<dyn Future<Output = bool> + Send>>>,
@@ -165,6 +168,8 @@ impl Driver {
             start: Instant::now(),
             link: Link::new(security.clone()),
             security,
+            #[cfg(feature = "kerberos")]
+            refreshing: tokio::task::JoinSet::new(),
             service,
             probe: None,
             watchers: HashMap::new(),
@@ -214,7 +219,15 @@ impl Driver {
                     self.probe = None;
                     self.session.handle_probed(takes_writes, now);
                 }
-                Wake::Found(Ok(servers)) => self.session.handle_servers(servers, now),
+                Wake::Found(Ok(servers)) => {
+                    let has_new = servers
+                        .iter()
+                        .any(|it| !self.session.servers().contains(it));
+                    self.session.handle_servers(servers, now);
+                    if has_new {
+                        self.refresh_tickets();
+                    }
+                }
                 Wake::Found(Err(error)) if self.session.needs_servers() => {
                     self.session.handle_lost(&error.to_string(), now);
                 }
@@ -374,6 +387,7 @@ impl Driver {
                     if state.is_connected() {
                         self.metrics.change(|metrics| metrics.connections += 1);
                     }
+                    self.refresh_tickets();
                     trace(state, ticket.as_ref(), timeout);
                     self.tell_listener(&SessionEvent::State { state, timeout });
                     self.status.send_modify(|status| {
@@ -402,6 +416,18 @@ impl Driver {
         }
         if let Some(bytes) = self.session.poll_transmit() {
             self.link.send(bytes);
+        }
+    }
+
+    /// Keeps Kerberos tickets for all servers fresh, but only while the session is connected.
+    fn refresh_tickets(&mut self) {
+        #[cfg(feature = "kerberos")]
+        if let Some(kerberos) = &self.security.kerberos {
+            self.refreshing = tokio::task::JoinSet::new();
+            if self.session.server().is_some() {
+                let servers = self.session.servers().to_vec();
+                self.refreshing.spawn(kerberos.clone().keep_fresh(servers));
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 //! Logging in with Kerberos.
 
+use crate::address::HostPort;
 use crate::machine::Tickets;
 use grevy_kerberos::system::{self, FileError, Keeper, KeeperError, Login};
 use grevy_kerberos::{Conf, FileLocation, Initiator, LoginOptions, Principal};
@@ -7,7 +8,8 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, oneshot};
+use tracing::warn;
 
 /// The name of ZooKeeper's servers in Kerberos.
 const SERVICE: &str = "zookeeper";
@@ -15,8 +17,11 @@ const SERVICE: &str = "zookeeper";
 /// Time for KDCs to answer during one attempt to connect.
 const PATIENCE: Duration = Duration::from_millis(1500);
 
+/// Pause between looks at the tickets.
+const PAUSE: Duration = Duration::from_secs(60);
+
 /// A login with Kerberos: whose tickets, and for which service. Clones share the tickets, which are
-/// renewed in the background.
+/// fetched for all servers and renewed in the background.
 ///
 /// Needs a `krb5.conf`, in the file that `KRB5_CONFIG` names or in `/etc`.
 #[derive(Debug, Clone)]
@@ -24,6 +29,8 @@ pub struct Kerberos {
     keeper: Arc<Keeper>,
     /// Held by the one thread that asks KDCs, so that others wait without a thread.
     asking: Arc<Mutex<()>>,
+    /// The same for the background, for which no login waits.
+    refreshing: Arc<Mutex<()>>,
     /// The service's name, or its whole principal.
     service: String,
 }
@@ -87,6 +94,7 @@ impl Kerberos {
         Ok(Self {
             keeper: Keeper::new(login, conf.unwrap_or_default()),
             asking: Arc::default(),
+            refreshing: Arc::default(),
             service: SERVICE.to_owned(),
         })
     }
@@ -109,6 +117,43 @@ impl Kerberos {
             realm.clone_into(&mut principal.realm);
         }
         Ok(principal)
+    }
+
+    /// Keeps tickets for all servers at hand, so that a session can move while no KDC answers.
+    pub(crate) async fn keep_fresh(self, servers: Vec<HostPort>) {
+        for server in servers {
+            if let Ok(principal) = self.principal(&server.host) {
+                self.keeper.want(&principal);
+            }
+        }
+        let mut reported = None;
+        loop {
+            let failure = self.refresh().await.and_then(Result::err);
+            if let Some(error) = failure.as_ref().filter(|_| failure != reported) {
+                warn!(%error, "cannot get Kerberos tickets for all servers");
+            }
+            // Further logins with a wrong secret could lock the account.
+            if failure.as_ref().is_some_and(KeeperError::refuses_client) {
+                return;
+            }
+            reported = failure;
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Fetches missing and old tickets. `None`: the system has no thread for that.
+    async fn refresh(&self) -> Option<Result<(), KeeperError>> {
+        let turn = self.refreshing.clone().lock_owned().await;
+        let keeper = self.keeper.clone();
+        let (done, outcome) = oneshot::channel();
+        let refresh = move || {
+            let _turn = turn;
+            drop(done.send(keeper.refresh()));
+        };
+        // A runtime waits for its own threads, so a silent KDC would delay the program's end.
+        let thread = std::thread::Builder::new().name("renew-ticket".into());
+        thread.spawn(refresh).ok()?;
+        outcome.await.ok()
     }
 
     /// Gets a ticket for a server, unless there is one.
@@ -157,3 +202,6 @@ impl Tickets for Kerberos {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -34,6 +34,11 @@ impl Servers {
         true
     }
 
+    /// Returns all servers.
+    pub fn all(&self) -> &[HostPort] {
+        &self.ring
+    }
+
     /// Returns the number of servers.
     pub fn len(&self) -> usize {
         self.ring.len()

@@ -234,6 +234,11 @@ impl<T> Session<T> {
         }
     }
 
+    /// Returns all servers that the session may use.
+    pub(crate) fn servers(&self) -> &[HostPort] {
+        self.servers.all()
+    }
+
     /// Returns the negotiated session timeout; before that, the one to ask for.
     pub fn timeout(&self) -> Duration {
         self.timeout

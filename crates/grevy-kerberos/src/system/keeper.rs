@@ -69,6 +69,17 @@ pub enum KeeperError {
     Ticket(TicketError),
 }
 
+impl KeeperError {
+    /// Whether a KDC refuses the client or its secret. Further attempts may lock the account.
+    pub fn refuses_client(&self) -> bool {
+        match self {
+            Self::Ticket(TicketError::WrongSecret { .. }) => true,
+            Self::Ticket(error @ TicketError::Refused(_)) => !error.is_unknown_service(),
+            _ => false,
+        }
+    }
+}
+
 impl fmt::Display for KeeperError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -117,7 +128,7 @@ pub struct Keeper {
     login: Login,
     conf: Conf,
     tickets: Mutex<Tickets>,
-    /// Held while KDCs are asked.
+    /// Held while KDCs are asked for one ticket. A refresh goes without it, so that it delays no login.
     asking: Mutex<()>,
 }
 
@@ -192,6 +203,11 @@ impl Keeper {
         lock(&self.tickets).services.remove(service);
     }
 
+    /// Makes [`refresh`](Self::refresh) fetch a ticket for a service. Returns at once.
+    pub fn want(&self, service: &Principal) {
+        lock(&self.tickets).want(service);
+    }
+
     /// Renews all tickets of which less than a fifth of their time is left. Fetches missing ones that
     /// were asked for before, unless the KDC does not know their service. Blocks while KDCs are asked.
     ///
@@ -207,7 +223,6 @@ impl Keeper {
         };
         let mut outcome = Ok(());
         for service in services {
-            let _asking = lock(&self.asking);
             if self.known(&service).is_none_or(|ticket| is_old(&ticket)) {
                 let mut network = Network::new(&self.conf);
                 // Further logins with a wrong secret could lock the account.
@@ -234,7 +249,7 @@ impl Keeper {
     }
 
     fn ask(&self, service: &Principal) -> Result<Arc<Credential>, KeeperError> {
-        lock(&self.tickets).want(service);
+        self.want(service);
         let mut network = Network::new(&self.conf);
         let first = self.first_ticket(&mut network)?;
         self.ask_with(&mut network, first, service)
