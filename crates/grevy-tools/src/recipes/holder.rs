@@ -21,6 +21,7 @@ use grevy_recipes::{Doubt, Ending, Hold, Tenure};
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt as _;
 use std::pin::pin;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
@@ -145,7 +146,9 @@ impl<O: Office> Holder<'_, O> {
             match tenure {
                 Ok(Some(tenure)) => {
                     let tenure = tenure.changing_servers();
-                    let ran = self.guard(&held, tenure, &mut signals, variables).await;
+                    let ran = self
+                        .guard(session.as_ref(), &held, tenure, &mut signals, variables)
+                        .await;
                     if let Some(client) = session.as_ref().filter(|_| ran.exit_code != LOST) {
                         give_back(held, client).await;
                     }
@@ -247,6 +250,7 @@ impl<O: Office> Holder<'_, O> {
     /// Runs the command while `held` is held.
     async fn guard(
         &self,
+        client: Option<&Client>,
         held: &Hold,
         mut tenure: Tenure<'_>,
         signals: &mut Signals,
@@ -291,7 +295,9 @@ impl<O: Office> Holder<'_, O> {
         loop {
             tokio::select! {
                 biased;
-                ending = &mut ending => return end_lost(&mut job, ending, held.path(), grace).await,
+                ending = &mut ending => {
+                    return end_lost(&mut job, ending, client, held.path(), grace).await;
+                }
                 // Comes first, because the same Ctrl-C may have ended the command.
                 signal = signals.next() => {
                     if !keeper::has_front() {
@@ -314,12 +320,21 @@ impl<O: Office> Holder<'_, O> {
 }
 
 /// Ends the command, because another process may get the lock of `node` soon or has it already.
-async fn end_lost(job: &mut Job, ending: Ending, node: &str, grace: Duration) -> Ran {
+async fn end_lost(
+    job: &mut Job,
+    ending: Ending,
+    client: Option<&Client>,
+    node: &str,
+    grace: Duration,
+) -> Ran {
     let (why, until) = match ending.doubt {
-        Doubt::Disconnected => (
-            "the session may expire, because no server answered in time".to_owned(),
-            ending.until,
-        ),
+        Doubt::Disconnected => {
+            let why = "the session may expire, because no server answered in time";
+            match client.and_then(last_failure) {
+                Some(failure) => (format!("{why} ({failure})"), ending.until),
+                None => (why.to_owned(), ending.until),
+            }
+        }
         Doubt::Deleted => (
             format!("{node} was deleted by another client"),
             Instant::now() + grace,
@@ -334,6 +349,14 @@ async fn end_lost(job: &mut Job, ending: Ending, node: &str, grace: Duration) ->
     Ran {
         exit_code: LOST,
         message: None,
+    }
+}
+
+/// Returns why the last round of attempts to connect has failed, if one has. Never waits.
+fn last_failure(client: &Client) -> Option<String> {
+    match pin!(client.reached()).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(Err(Error::ConnectionLoss { reason, .. })) => Some(reason.to_string()),
+        _ => None,
     }
 }
 
