@@ -4,7 +4,7 @@
 use crate::lists;
 use grevy_proto::Id;
 use grevy_tls::rustls::pki_types::CertificateDer;
-use grevy_tls::{Certificate, ListNews, Renewal, Tls};
+use grevy_tls::{Certificate, ListNews, Objection, Renewal, Tls};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
@@ -27,27 +27,38 @@ pub fn report(tls: &Tls) {
 
 /// Looks at the files until the task is dropped. `whom` are those who connect, in the plural.
 pub async fn keep_fresh(tls: Arc<Tls>, whom: &'static str) {
+    keep_fresh_with(tls, whom, |tls| Ok(tls.renew())).await;
+}
+
+/// Works like [`keep_fresh`], with another way to take up the files.
+pub(crate) async fn keep_fresh_with(
+    tls: Arc<Tls>,
+    whom: &'static str,
+    renew: impl Fn(&Tls) -> Result<Renewal, Objection> + Clone + Send + 'static,
+) {
+    let keep_former = |why: &dyn std::error::Error| {
+        error!("{why}. Connections of {whom} go on with the former certificates");
+    };
     let mut reported = Instant::now();
     let mut pause = Duration::ZERO;
     loop {
         tokio::time::sleep(pause).await;
         pause = PAUSE;
-        let looking = tls.clone();
+        let (looking, renew) = (tls.clone(), renew.clone());
         // Reading a store takes long by design, to slow down guesses of its password.
         let looked = tokio::task::spawn_blocking(move || {
             fetch_lists(&looking, whom);
-            looking.renew()
+            renew(&looking)
         });
         let Ok(renewal) = looked.await else {
             return;
         };
         match renewal {
-            Renewal::None if reported.elapsed() < DAY => continue,
-            Renewal::None => {}
-            Renewal::Done => info!("new connections of {whom} use the renewed certificates"),
-            Renewal::Failed(error) => {
-                error!("{error}. Connections of {whom} go on with the former certificates");
-            }
+            Ok(Renewal::None) if reported.elapsed() < DAY => continue,
+            Ok(Renewal::None) => {}
+            Ok(Renewal::Done) => info!("new connections of {whom} use the renewed certificates"),
+            Ok(Renewal::Failed(error)) => keep_former(&error),
+            Err(objection) => keep_former(&objection),
         }
         report(&tls);
         reported = Instant::now();

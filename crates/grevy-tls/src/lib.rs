@@ -6,6 +6,7 @@ mod error;
 mod files;
 mod hosts;
 mod identity;
+mod objection;
 mod revocation;
 mod settings;
 pub mod store;
@@ -20,6 +21,7 @@ mod watch;
 
 pub use certificate::Certificate;
 pub use error::{Error, Problem};
+pub use objection::Objection;
 pub use revocation::ListNews;
 pub use settings::{ClientAuth, Password, Role, Settings, Store};
 pub use tls::{CertificateInfo, Renewal, Tls};

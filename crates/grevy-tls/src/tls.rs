@@ -7,7 +7,9 @@ use crate::suites::Suites;
 use crate::trust::{Purpose, Trust};
 use crate::verifiers::{OfClients, OfServers};
 use crate::watch::Watch;
-use crate::{Certificate, ClientAuth, Error, ListNews, Problem, Role, Settings, Store, store};
+use crate::{
+    Certificate, ClientAuth, Error, ListNews, Objection, Problem, Role, Settings, Store, store,
+};
 use parking_lot::{Mutex, RwLock};
 use rustls::client::Resumption;
 use rustls::client::danger::ServerCertVerifier;
@@ -41,6 +43,8 @@ struct Loaded {
     trust: Arc<Trust>,
     protocols: Vec<ProtocolVersion>,
     own: Option<CertificateInfo>,
+    /// The certificates that are shown behind the own one.
+    issuers: Vec<CertificateDer<'static>>,
     remarks: Vec<String>,
 }
 
@@ -138,19 +142,47 @@ impl Tls {
     /// Files are read once two calls in a row have found them the same, because several files may be
     /// replaced one after the other. Files that cannot be used are tried again now and then.
     pub fn renew(&self) -> Renewal {
+        self.renew_unless(|_| None).unwrap_or(Renewal::None)
+    }
+
+    /// Works like [`Self::renew`], but judges the new certificate as other servers would. It must be for one of
+    /// `hosts`, if there are any. An unknown authority is only a [warning](Self::warnings).
+    ///
+    /// # Errors
+    /// If other servers would refuse the new certificate, but not the former one. The former files stay in force.
+    pub fn renew_for_peers(&self, hosts: &[Box<str>]) -> Result<Renewal, Objection> {
+        let auth = self.settings.client_auth;
+        self.renew_unless(|it| {
+            Objection::find(it.own.as_ref()?, &it.issuers, &it.trust, auth, hosts)
+        })
+    }
+
+    fn renew_unless(
+        &self,
+        judge: impl Fn(&Loaded) -> Option<Objection>,
+    ) -> Result<Renewal, Objection> {
         let mut watch = self.watch.lock();
         if !watch.is_due(self.settings.stamps()) {
-            return Renewal::None;
+            return Ok(Renewal::None);
         }
-        match Loaded::new(&self.settings, self.revocation.as_ref()) {
-            Ok(loaded) => {
-                watch.succeeded();
-                *self.current.write() = Arc::new(loaded);
-                Renewal::Done
+        let mut loaded = match Loaded::new(&self.settings, self.revocation.as_ref()) {
+            Ok(loaded) => loaded,
+            Err(error) if watch.failed(error.to_string()) => return Ok(Renewal::Failed(error)),
+            Err(_) => return Ok(Renewal::None),
+        };
+        if let Some(objection) = judge(&loaded) {
+            let former = self.current.read().clone();
+            if objection.is_certain() && judge(&former).is_none_or(|it| !it.is_certain()) {
+                return match watch.failed(objection.to_string()) {
+                    true => Err(objection),
+                    false => Ok(Renewal::None),
+                };
             }
-            Err(error) if watch.failed(error.to_string()) => Renewal::Failed(error),
-            Err(_) => Renewal::None,
+            loaded.remarks.push(objection.to_string());
         }
+        watch.succeeded();
+        *self.current.write() = Arc::new(loaded);
+        Ok(Renewal::Done)
     }
 
     /// When the own certificate expires.
@@ -282,6 +314,12 @@ impl Loaded {
             .map_err(unusable)?
             .dangerous()
             .with_custom_certificate_verifier(verifier);
+        let issuers = key
+            .iter()
+            .flat_map(|key| &key.cert)
+            .skip(1)
+            .cloned()
+            .collect();
         let mut client = match key {
             Some(key) => client.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key))),
             None => client.with_no_client_auth(),
@@ -292,6 +330,7 @@ impl Loaded {
             client: Arc::new(client),
             trust,
             protocols: versions.iter().map(|it| it.version).collect(),
+            issuers,
             own: identity.map(|(identity, path)| CertificateInfo {
                 certificate: identity.key.cert[0].clone(),
                 id: identity.id,

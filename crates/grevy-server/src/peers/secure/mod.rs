@@ -80,7 +80,9 @@ impl Security {
     pub async fn keep_fresh(self: Arc<Self>) {
         let certificates = async {
             if let Some(encryption) = &self.encryption {
-                certificates::keep_fresh(encryption.tls.clone(), "other servers").await;
+                let security = self.clone();
+                let renew = move |tls: &Tls| tls.renew_for_peers(&security.expected_hosts());
+                certificates::keep_fresh_with(encryption.tls.clone(), "other servers", renew).await;
             }
         };
         let keys = async {
@@ -98,6 +100,17 @@ impl Security {
             }
         };
         tokio::join!(certificates, keys, tickets);
+    }
+
+    /// The hosts of which other servers expect one in the own certificate. Empty if any may do.
+    fn expected_hosts(&self) -> Arc<[Box<str>]> {
+        let hosts = self.hosts.read().clone();
+        // Only the other servers have this one's name if its own line says 0.0.0.0.
+        let are_known = hosts.iter().all(|host| Reach::of(host) != Reach::Nowhere);
+        match &self.encryption {
+            Some(encryption) if are_known && encryption.checks_hosts() => hosts,
+            _ => Arc::default(),
+        }
     }
 
     /// Follows a new configuration.

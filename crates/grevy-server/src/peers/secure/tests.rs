@@ -78,6 +78,63 @@ fn settings(folder: &Folder, own: &Pair, authority: &Authority) -> Settings {
     }
 }
 
+/// Replaces a running server's key store. Returns whether the server takes it up, and its warnings.
+async fn renew(former: &Pair, new: &Pair, authority: &Authority, hosts: &[&str]) -> (bool, String) {
+    let folder = Folder::new();
+    let security = encrypted(&settings(&folder, former, authority), true, false);
+    *security.hosts.write() = hosts.iter().copied().map(Box::from).collect();
+    let tls = security.tls().unwrap();
+    // The length shows the change, even if the clock of the files is coarse.
+    folder.write("Peer-key.pem", new.pem() + &"\n".repeat(500));
+    tokio::time::timeout(LONG, Arc::new(security).keep_fresh())
+        .await
+        .unwrap_err();
+    (
+        tls.own().unwrap().certificate == new.certificate,
+        tls.warnings().concat(),
+    )
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_certificate_that_servers_refuse_replaces_no_good_one() {
+    let (authority, hosts) = (Authority::new("authority"), &["one.example"]);
+    let good = authority.issue("one", Kind::Usual);
+    for (name, kind) in [
+        ("one", Kind::ServerOnly),
+        ("one", Kind::Expired),
+        ("other", Kind::Usual),
+    ] {
+        let bad = authority.issue(name, kind);
+        assert!(!renew(&good, &bad, &authority, hosts).await.0, "{kind:?}");
+        assert_eq!(
+            renew(&bad, &good, &authority, hosts).await,
+            (true, String::new())
+        );
+        let next = authority.issue(name, kind);
+        let (is_used, warning) = renew(&bad, &next, &authority, hosts).await;
+        assert!(is_used && warning.contains("may refuse"), "{kind:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_certificate_of_an_unknown_authority_is_used_with_a_warning() {
+    let authority = Authority::new("authority");
+    let good = authority.issue("one", Kind::Usual);
+    for name in ["authority", "other"] {
+        let new = Authority::new(name).issue("one", Kind::Usual);
+        let (is_used, warning) = renew(&good, &new, &authority, &["one.example"]).await;
+        assert!(is_used && warning.contains("trust store"), "{warning}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_without_a_host_in_its_line_takes_a_certificate_for_any() {
+    let authority = Authority::new("authority");
+    let [former, new] = ["two", "one"].map(|name| authority.issue(name, Kind::Usual));
+    let renewed = renew(&former, &new, &authority, &["0.0.0.0", "two.example"]).await;
+    assert_eq!(renewed, (true, String::new()));
+}
+
 #[tokio::test]
 async fn servers_change_over_to_tls_in_three_rounds() {
     let (folder, authority) = (Folder::new(), Authority::new("authority"));

@@ -37,6 +37,11 @@ impl Encryption {
         Ok(Self { config, tls })
     }
 
+    /// Whether the hosts in certificates count.
+    pub fn checks_hosts(&self) -> bool {
+        self.config.checks_servers || self.config.checks_callers
+    }
+
     /// The own certificate, if it is for none of these hosts and names count.
     pub fn own_for_other_hosts(&self, hosts: &[HostPort]) -> Option<CertificateInfo> {
         let own = self.tls.own().filter(|_| self.config.checks_servers)?;
