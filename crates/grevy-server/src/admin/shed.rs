@@ -7,6 +7,7 @@ use axum::body::{Body, to_bytes};
 use axum::http::StatusCode;
 use axum::response::Response;
 use serde_json::{Value, json};
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::info;
@@ -48,9 +49,15 @@ async fn percentage(body: Body) -> Result<usize, String> {
     Ok(percentage as usize)
 }
 
-/// Closes connections at even distances in the order of their age.
+/// Closes connections at even distances in the order of their age. Spares local sessions, which no
+/// other server knows.
 fn shed(parts: &Parts, percentage: usize) -> usize {
-    let clients = parts.serving.clients.all();
+    let mut clients = parts.serving.clients.all();
+    let local: HashSet<_> = parts.driver.look_at_node(|node| {
+        let served = node.local_clock().served();
+        served.map(|(_, client, _)| client).collect()
+    });
+    clients.retain(|client| !local.contains(&client.id()));
     let is_chosen = |n: usize| (n + 1) * percentage / 100 > n * percentage / 100;
     let chosen = clients.iter().enumerate().filter(|(n, _)| is_chosen(*n));
     chosen.map(|(_, client)| client.abort()).count()

@@ -199,3 +199,27 @@ fn the_port_for_linearizable_reads_serves_clients() {
     let (mut one, mut other) = (Client::connect(port), Client::connect(server.address));
     assert_eq!(one.get("/a"), other.get("/a"));
 }
+
+#[test]
+fn shedding_spares_local_sessions() {
+    let [quorum, election] = ports();
+    let lines = format!(
+        "{ALL}localSessionsEnabled=true\nlocalSessionsUpgradingEnabled=true\n\
+         server.1=127.0.0.1:{quorum}:{election}\n"
+    );
+    let server = TestServer::member("shed-local", &lines);
+    server.wait_until(|| server.word(b"isro") == "rw", "it leads");
+    server.wait_for_the_last_connection_to_end();
+    let mut local = Client::connect(server.address);
+    let mut upgraded = Client::connect(server.address);
+    upgraded.create("/e", b"", 1);
+    let (_, _, answer) = server.http(
+        "POST /commands/shed_connections",
+        "Authorization: ip\r\n",
+        "{\"percentage\":100}",
+    );
+    let answer: Value = serde_json::from_str(&answer).expect("JSON");
+    assert_eq!(answer["connections_shed"], json!(1));
+    upgraded.wait_for_end();
+    local.ping();
+}
