@@ -158,11 +158,11 @@ impl QuorumPort {
 
     async fn connect(&self, dial: Dial, addresses: &Addresses) -> io::Result<(Wire, SocketAddr)> {
         let deadline = Instant::now() + dial.timeout;
+        let host = addresses.first.first().map_or("", |address| &address.host);
         let mut tries = 1;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let attempt = async {
-                let host = addresses.first.first().map_or("", |address| &address.host);
                 self.security.prepare(host).await?;
                 let stream = connect::connect_to_any(addresses, left).await?;
                 // A silent leader may be busy for `initLimit`, or its machine may be gone.
@@ -173,7 +173,7 @@ impl QuorumPort {
                 Ok((wire, address))
             };
             let attempt = tokio::time::timeout_at(deadline, attempt).await;
-            match attempt.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
+            match attempt.unwrap_or_else(|_| Err(self.security.timed_out(host))) {
                 Ok(connected) => return Ok(connected),
                 Err(error) if tries == TRIES || Instant::now() >= deadline => return Err(error),
                 Err(_) => tokio::time::sleep(self.settings.connect_pause).await,

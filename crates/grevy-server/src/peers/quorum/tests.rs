@@ -608,3 +608,24 @@ async fn batches_stay_short_after_a_long_packet() {
         count += packets.len();
     }
 }
+
+#[tokio::test]
+async fn a_silent_kdc_is_named_when_dialling_times_out() {
+    let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+    let kdc = silent.local_addr().unwrap();
+    let (security, _folder) = secure::tests::with_kdc(kdc);
+    let mut subject = Subject::new();
+    subject.quorum.security = Arc::new(security);
+    let dial = Dial {
+        timeout: Duration::ZERO,
+        ..dial(1)
+    };
+    let leader: HostPort = subject.address.to_string().parse().unwrap();
+    let error = subject
+        .quorum
+        .connect(dial, &vec![leader].into())
+        .await
+        .unwrap_err();
+    assert!(secure::is_insecure(&error), "{error}");
+    assert!(error.to_string().contains(&kdc.to_string()), "{error}");
+}

@@ -31,6 +31,21 @@ pub async fn ticket(
     Ok((service, ticket))
 }
 
+/// Returns an error that names the KDCs, unless the ticket for a host has arrived.
+pub fn missing(tickets: &Keeper, service: &str, host: &str) -> Option<io::Error> {
+    let service = principal(tickets, service, host).ok()?;
+    if tickets.known(&service).is_some() {
+        return None;
+    }
+    let kdcs = tickets.conf().kdcs(&service.realm);
+    let kdcs: Vec<_> = kdcs.iter().map(ToString::to_string).collect();
+    Some(insecure(format!(
+        "this server has no Kerberos ticket for {service}: no KDC ({}) has given one in time; \
+         check the KDC, and kdc in krb5.conf",
+        kdcs.join(", ")
+    )))
+}
+
 /// Logs in at another server. `service`: the setting for its principal. `host`: the one in its
 /// server line.
 pub async fn log_in(

@@ -163,6 +163,15 @@ impl Security {
         }
     }
 
+    /// Reason why the time to connect to a host ran out. Names the KDC if the ticket is still missing.
+    pub(super) fn timed_out(&self, host: &str) -> io::Error {
+        let missing = self
+            .logins
+            .as_ref()
+            .and_then(|logins| sasl::missing_ticket(logins, host));
+        missing.unwrap_or_else(|| io::ErrorKind::TimedOut.into())
+    }
+
     /// Logs in at the other end, if this server should. `host`: the one in the other's server line.
     ///
     /// # Errors

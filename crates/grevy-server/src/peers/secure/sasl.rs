@@ -70,6 +70,16 @@ pub async fn prepare(logins: &Logins, host: &str) -> io::Result<()> {
     }
 }
 
+/// Returns an error if this server needs a ticket for a host, and has none.
+pub fn missing_ticket(logins: &Logins, host: &str) -> Option<io::Error> {
+    match &logins.settings.login.as_ref()?.proof {
+        Proof::Tickets { service, .. } => {
+            kerberos::missing(logins.tickets.as_ref()?, service, host)
+        }
+        Proof::Password { .. } => None,
+    }
+}
+
 /// Logs in at another server, if the settings ask for it. `host`: the one in its server line.
 pub async fn log_in(logins: &Logins, wire: &mut Wire, host: &str) -> io::Result<()> {
     let Some(login) = &logins.settings.login else {

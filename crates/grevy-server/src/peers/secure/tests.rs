@@ -422,6 +422,23 @@ impl Realm {
     }
 }
 
+/// Security of a server that asks this KDC, and the folder with its keytab.
+pub fn with_kdc(kdc: std::net::SocketAddr) -> (Security, Folder) {
+    let realm = Realm {
+        kdc,
+        ..Realm::new()
+    };
+    (realm.server("learner/b"), realm.folder)
+}
+
+#[tokio::test]
+async fn a_timeout_with_a_ticket_at_hand_does_not_blame_the_kdc() {
+    let realm = Realm::new();
+    let member = realm.server("learner/b");
+    member.prepare("a").await.unwrap();
+    assert_eq!(member.timed_out("a").kind(), io::ErrorKind::TimedOut);
+}
+
 #[tokio::test]
 async fn only_servers_of_the_ensemble_are_accepted_with_tickets() {
     let realm = Realm::new();
