@@ -29,7 +29,7 @@ pub struct Kerberos {
     keeper: Arc<Keeper>,
     /// Held by the one thread that asks KDCs, so that others wait without a thread.
     asking: Arc<Mutex<()>>,
-    /// The same for the background, for which no login waits.
+    /// Held by the one thread that refreshes tickets. No login waits for that thread.
     refreshing: Arc<Mutex<()>>,
     /// The service's name, or its whole principal.
     service: String,
