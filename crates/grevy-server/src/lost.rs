@@ -222,7 +222,7 @@ fn view(peer: &Peer, lost: &BTreeSet<ServerId>) -> String {
 fn refusal(needed: StillNeeded) -> String {
     match needed {
         StillNeeded::WaitsForNobody => {
-            "this server does not wait for a lost one: it has a leader, or all its data. Use the \
+            "this server does not wait for a lost one: it has a leader, or still votes. Use the \
              server that says in its log that it has no data or may lack some\n"
                 .to_owned()
         }
@@ -233,7 +233,7 @@ fn refusal(needed: StillNeeded) -> String {
                 .to_owned()
         }
         StillNeeded::IsHere(ServerId(id)) => {
-            format!("server {id} is connected to this server, so it is not lost\n")
+            format!("server {id} is connected to this server, so it is not lost. To give up its data, stop that server first\n")
         }
         StillNeeded::AlsoWaitsFor(ServerId(id)) => format!(
             "this server also waits for server {id}: start that one, or name it, too, if it is lost \

@@ -157,7 +157,8 @@ impl Common {
             .min(self.timing.init)
     }
 
-    fn first_agreement(&self) -> Duration {
+    /// Like [`Common::agreement`], for the first attempt.
+    pub fn first_agreement(&self) -> Duration {
         const LEAST: Duration = Duration::from_secs(5);
         (self.timing.sync + self.timing.sync / 2).max(LEAST)
     }

@@ -18,12 +18,14 @@ mod parted;
 mod pasts;
 mod report;
 mod vote;
+mod withdrawal;
 
 pub use answer::answer;
 pub use candidate::{Candidate, VoterStatus};
 pub use config::ElectionConfig;
 pub use output::ElectionOutput;
 pub use vote::Vote;
+pub(crate) use withdrawal::is_withdrawal;
 
 use crate::membership::{EnsembleMembers, Memberships};
 use crate::past::Past;
@@ -34,6 +36,7 @@ use core::time::Duration;
 use grevy_proto::election::{Notification, PeerState};
 use grevy_proto::{ServerId, Zxid};
 use vote::{Record, supporters};
+use withdrawal::Yield;
 
 /// Least time between two answers to a server. No server repeats itself as fast of its own accord.
 const ANSWER_INTERVAL: Duration = Duration::from_millis(50);
@@ -49,6 +52,8 @@ struct Peer {
     has_leader: bool,
     /// Whether it has said in this election that it looks for a leader, and still does.
     looks: bool,
+    /// Whether it last said that too few voters reach it.
+    has_withdrawn: bool,
     /// When it was last answered.
     answered_at: Option<Time>,
 }
@@ -66,6 +71,8 @@ pub struct Election {
     config: ElectionConfig,
     /// This server's present vote; its round is the current one (Java: logicalclock).
     proposal: Vote,
+    /// This server's last vote for each candidate.
+    cast: BTreeMap<ServerId, Vote>,
     /// Votes of other voters in this round (Java: recvset).
     votes: BTreeMap<ServerId, Record>,
     /// Messages of voters that have a leader, of whatever round (Java: outofelection).
@@ -85,6 +92,10 @@ pub struct Election {
     resend_at: Time,
     /// Whether this server has had to repeat its vote.
     is_stalled: bool,
+    /// See [`Election::has_withdrawn`].
+    has_withdrawn: bool,
+    /// See [`Election::yield_until`].
+    yields: Option<Yield>,
     /// While a quorum agrees: the end of the wait for better votes.
     finalize_at: Option<Time>,
     /// A server that is left out until this time; see [`Election::shun`].
@@ -111,6 +122,7 @@ impl Election {
             proposal: candidate.vote(false, round.saturating_add(1)),
             candidate,
             memberships,
+            cast: BTreeMap::new(),
             votes: BTreeMap::new(),
             established: BTreeMap::new(),
             peers: BTreeMap::new(),
@@ -122,6 +134,8 @@ impl Election {
             interval: config.min_interval,
             resend_at: now + config.min_interval,
             is_stalled: false,
+            has_withdrawn: false,
+            yields: None,
             finalize_at: None,
             shunned: None,
             put_off: None,
@@ -218,6 +232,7 @@ impl Election {
             self.finalize_at,
             shunned_until,
             put_off_until,
+            self.yields.map(Yield::ends_at),
             self.patience
                 .filter(|_| self.is_in_doubt() || !self.rejected().is_empty()),
         ];
@@ -292,6 +307,7 @@ impl Election {
             self.hear_past(from, said);
         }
         self.hear_of_history(from, said);
+        self.hear_of_withdrawal(from, said);
         let votes = said.state == PeerState::Looking
             && said.zxid != Zxid(-1)
             && self.memberships.is_voter(said.leader);
@@ -406,7 +422,8 @@ impl Election {
 
     fn electable(&self, vote: &Vote) -> bool {
         let lacks_history = self.awaits_history() && vote.zxid <= Zxid::ZERO;
-        let may_lead = self.memberships.committed().quorum.weight(vote.leader) > 0;
+        let may_lead = self.memberships.committed().quorum.weight(vote.leader) > 0
+            && !self.is_withdrawn(vote.leader);
         may_lead && !lacks_history && !self.shuns(vote.leader) && !self.is_excluded(vote.leader)
     }
 
@@ -502,7 +519,10 @@ impl Election {
     fn leads(&self, said: &BTreeMap<ServerId, Record>, record: &Record) -> bool {
         let vote = &record.vote;
         if vote.leader == self.candidate.id {
-            return self.counts() && vote.round == self.round() && !self.has_parted(vote.leader);
+            return self.counts()
+                && !self.has_withdrawn
+                && vote.round == self.round()
+                && !self.has_parted(vote.leader);
         }
         said.get(&vote.leader)
             .is_some_and(|leader| leader.state == PeerState::Leading)
@@ -513,14 +533,19 @@ impl Election {
         if self.over {
             return;
         }
+        self.review_candidacy(now);
         let mut supporters = supporters(&self.votes, &self.own_record());
         if self.counts() {
             supporters.insert(self.candidate.id);
         }
         let leader = self.proposal.leader;
-        let may_lead = self.memberships.is_voter(leader) && !self.has_parted(leader);
+        let may_lead =
+            self.memberships.is_voter(leader) && !self.has_parted(leader) && !self.has_withdrawn;
         if !may_lead || !self.is_quorum(&supporters) {
             self.finalize_at = None;
+            if let Some(vote) = self.winning_vote() {
+                self.finish(vote, [self.candidate.id, vote.leader].into(), false);
+            }
             return;
         }
         let wait = match self.begins_anew() {
@@ -543,7 +568,9 @@ impl Election {
     fn better_vote_may_come(&self) -> bool {
         let may_vote = |voter: &ServerId| {
             let peer = self.peers.get(voter).copied().unwrap_or_default();
-            peer.connected != Some(false) && !peer.casts_no_vote && !self.votes.contains_key(voter)
+            // The server's last connections may be coming up at this moment.
+            let may_stand = !peer.casts_no_vote || peer.has_withdrawn;
+            peer.connected != Some(false) && may_stand && !self.votes.contains_key(voter)
         };
         self.other_voters().iter().any(may_vote)
     }
@@ -605,6 +632,7 @@ impl Election {
     /// Takes up a vote and tells everybody.
     fn propose(&mut self, vote: Vote) {
         self.proposal = vote;
+        self.cast.insert(vote.leader, vote);
         self.finalize_at = None;
         self.send_all();
     }
@@ -616,7 +644,7 @@ impl Election {
     }
 
     fn send(&mut self, to: ServerId) {
-        let vote = self.proposal;
+        let vote = self.told_vote();
         self.outputs.push_back(ElectionOutput::Send { to, vote });
     }
 

@@ -25,6 +25,8 @@ const CLEARED: &str = "#cleared ";
 const SERVED: &str = "#served ";
 /// Beginning of another such line, if the server has left an ensemble to run alone.
 const ALONE: &str = "#alone ";
+/// Another such line, if a history that may lack something has znodes of clients.
+const RESTORED: &str = "#restored";
 
 /// Rest of what clients have written into a history, at the end of its log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -101,6 +103,8 @@ pub(crate) struct Past {
     pub to: u64,
     /// The last epoch in which the teller's process has served; 0 if there is none.
     pub served_in: Epoch,
+    /// Whether the history may lack something, and has znodes of clients.
+    pub is_restored: bool,
 }
 
 impl Past {
@@ -132,7 +136,7 @@ impl Past {
     /// has a server whose log has everything that was agreed on.
     pub fn gives_way_to(&self, other: &Self) -> bool {
         self.holds == Holds::Traces
-            && other.holds == Holds::Data
+            && (other.holds == Holds::Data || other.is_restored)
             // A server of an earlier version could not pass its data on.
             && other.run != 0
             && differ(self.origin.number, other.origin.number)
@@ -145,9 +149,9 @@ impl Past {
         let never_had_a_say = !self.origin.voters.as_ref().is_none_or(had_a_say);
         let number = other.origin.number;
         let is_another = number != 0 && number != self.origin.number;
-        let outdoes_blank =
-            self.is_written() && other.is_blank() && (never_had_a_say || is_another);
-        outdoes_blank || other.gives_way_to(self)
+        let is_strange =
+            self.is_written() && (never_had_a_say || is_another) || self.is_restored && is_another;
+        is_strange && other.is_blank() || other.gives_way_to(self)
     }
 
     /// Whether clients have written into both histories, and the two do not belong together. `self` is
@@ -168,8 +172,8 @@ impl Past {
         let is_shared = voters.as_ref().map_or(*number != 0, |it| !it.is_one());
         let departure = other.origin.departure();
         let was_member = is_shared || self.origin.departure().is_some();
-        let is_restored = self.holds == Holds::Remains && self.end.is_some();
-        (self.holds == Holds::Data || is_restored)
+        let has_remains = self.holds == Holds::Remains && self.end.is_some();
+        (self.holds == Holds::Data || has_remains)
             && was_member
             && departure.is_some()
             && self.shared_end() > departure
@@ -202,6 +206,9 @@ impl Past {
         if let Some(Zxid(last)) = self.origin.departure() {
             line += &format!("\n{ALONE}{last}");
         }
+        if self.is_restored {
+            line += &format!("\n{RESTORED}");
+        }
         line
     }
 
@@ -217,6 +224,7 @@ impl Past {
         let mut lines = config.lines();
         let departure = lines.find_map(|line| line.strip_prefix(ALONE)?.parse().ok().map(Zxid));
         Some(Self {
+            is_restored: config.lines().any(|line| line == RESTORED),
             served_in: Epoch(served.unwrap_or_default()),
             holds: match Holds::parse(field()?)? {
                 Holds::Data if cleared.is_some() => Holds::Traces,
@@ -328,6 +336,7 @@ mod tests {
             run: 77,
             to: 88,
             served_in: Epoch(4),
+            is_restored: true,
             end: Some(Zxid(99)),
         };
         let plain = "server.1=a:1:2:participant\nversion=0";

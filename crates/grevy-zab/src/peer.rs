@@ -4,6 +4,7 @@
 //! Inputs are method calls with the time; outputs are taken with [`Peer::poll`]. Transactions are
 //! bytes that are not decoded here.
 
+mod ahead;
 mod election_port;
 mod heard;
 mod heir;
@@ -27,6 +28,7 @@ use crate::output::{LinkId, Output, Part};
 use crate::past::{Lost, Origin, Voters, Written};
 use crate::stall::SnapshotStall;
 use crate::time::Time;
+use ahead::Refusals;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
 use alloc::string::String;
@@ -142,6 +144,9 @@ pub struct Peer {
     /// When this server found its leader.
     found_at: Time,
     unreachable: Unreachable,
+    /// The time until which this server lets others lead, because its electors did not reach it.
+    yields_until: Option<Time>,
+    refusals: Option<Refusals>,
     /// The leader whose snapshot had no room, and when this server joins that leader again.
     put_off: Option<(ServerId, Time)>,
 }
@@ -314,6 +319,8 @@ impl Peer {
             failed_joins: 0,
             found_at: Time(0),
             unreachable: Unreachable::default(),
+            yields_until: None,
+            refusals: None,
             put_off: None,
         }
     }
@@ -421,6 +428,13 @@ impl Peer {
             self.masters.clear();
             self.lost_master = self.master();
         }
+        let long = self.common.first_agreement() / 2;
+        if now - self.found_at >= long
+            && matches!(&self.role, Role::Leading(it) if it.is_unreached(&self.common))
+        {
+            // Three other candidates may fail in the same way.
+            self.yields_until = Some(now + self.common.first_agreement() * 4);
+        }
         let has_tried = matches!(self.role, Role::Leading(_) | Role::Learning(_));
         if has_tried && !has_served && now - self.found_at >= self.common.agreement() {
             self.common.overdue += 1;
@@ -485,6 +499,9 @@ impl Peer {
         }
         if let Some((leader, until)) = self.put_off.filter(|(_, until)| now < *until) {
             election.put_off(leader, until);
+        }
+        if let Some(until) = self.yields_until.filter(|it| now < *it) {
+            election.yield_until(until);
         }
         election.know(self.past(), self.common.pasts.clone());
         for (server, connected) in &self.common.connected {
@@ -717,6 +734,7 @@ impl Peer {
         };
         self.vote.epoch = i64::from(epoch.0);
         self.failed_joins = 0;
+        self.yields_until = None;
         self.common.overdue = 0;
         self.served_at = now;
     }

@@ -105,6 +105,10 @@ fn state_and_why(peer: &Peer) -> (&'static str, String) {
             if !parted.is_empty() {
                 return (NONE, dispute(&parted, &unreachable));
             }
+            if peer.has_withdrawn() {
+                let why = "it lets others lead, because too few voters reach it; check the network and firewalls for its quorum port and its election port";
+                return (NONE, why.to_owned());
+            }
             let missing = peer.waits_for();
             if !missing.is_empty() {
                 return (NONE, lost(peer, &missing, &unreachable));
@@ -187,9 +191,20 @@ fn lost(peer: &Peer, missing: &BTreeSet<ServerId>, unreachable: &[ServerId]) -> 
         false => "has no data",
     };
     let command = command(missing);
+    let is_java = |it: &grevy_node::VoterReport| {
+        it.connected == Some(true)
+            && it.supports.is_some()
+            && peer.grevy_neighbours().all(|other| other != it.server)
+    };
+    let beside_java = match peer.last() > Zxid::ZERO && peer.voter_reports().iter().any(is_java) {
+        true => {
+            " Java servers do not tell what they have. If none has newer data, start this server once with grevy.acceptLostMark=true."
+        }
+        false => "",
+    };
     format!(
         "it {has}, and waits for {servers}, which may have writes that server {me} has lost. Until \
-         then, server {me} does not vote.{start} If {servers} cannot come back, run in the dataDir of \
+         then, server {me} does not vote.{start}{beside_java} If {servers} cannot come back, run in the dataDir of \
          server {me}: {command}"
     )
 }

@@ -86,11 +86,19 @@ impl Recovery<'_> {
         survey.check_compressed(self.logs, &history.replayed)?;
         let start = self.begin_with(&mut survey, &history)?;
         self.judge_names(&mut survey, &history, &start);
-        let (accepted, current) = self.check_epochs(&mut survey, &history, &start)?;
+        let (accepted, mut current) = self.check_epochs(&mut survey, &history, &start)?;
         // A server that runs alone has nobody to ask; a member has the others.
         survey.incomplete &= self.options.member && start != Start::Empty;
-        if matches!(start, Start::History { .. }) {
-            survey.incomplete &= !self.options.accept_lost_mark;
+        if let Start::History { zxid, .. } = start {
+            let may_lack =
+                survey.incomplete || self.options.member && survey.trust == Trust::Waived;
+            if may_lack && self.options.accept_lost_mark {
+                // The member votes by the transactions that are left. A later epoch would beat longer histories.
+                // Epoch 0 would stand for a server that has never been a member.
+                current = current.min(zxid.max(Zxid::ZERO).epoch().max(Epoch(1)));
+                survey.current.take_if(|stored| stored.epoch != current);
+                survey.incomplete = false;
+            }
             survey
                 .notes
                 .extend(survey.incomplete.then_some(Note::Incomplete));
@@ -235,7 +243,7 @@ impl Recovery<'_> {
         self.check_log_is_current(survey, history);
         // The original may have acknowledged more since it was copied. An older mark, or none, does
         // not show that.
-        survey.incomplete |= survey.may_lack();
+        survey.incomplete |= survey.may_lack() || survey.is_backup(last);
         Ok(Start::History {
             zxid: last,
             snapshot: history.snapshot.clone(),

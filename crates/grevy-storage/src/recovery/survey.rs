@@ -12,7 +12,7 @@ use crate::room::PROBE;
 use crate::snapshot::{self, Candidate, Compression};
 use crate::store::{OpenOptions, list_or_nothing};
 use crate::{incomplete, inherited};
-use grevy_proto::Zxid;
+use grevy_proto::{Epoch, Zxid};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -343,6 +343,11 @@ impl Survey {
     /// Whether transactions may be missing at the end that this server had acknowledged.
     pub(super) fn may_lack(&self) -> bool {
         matches!(self.trust, Trust::Copied | Trust::Lost)
+    }
+
+    /// Whether an ensemble's history up to `last` was put here without the epoch files, which every member has.
+    pub(super) fn is_backup(&self, last: Zxid) -> bool {
+        self.accepted.is_none() && self.current.is_none() && last.epoch() > Epoch(0)
     }
 
     /// Marks a file for removal.

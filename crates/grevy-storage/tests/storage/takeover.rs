@@ -490,7 +490,7 @@ fn epochs_and_history_must_fit() {
     let doubtful = |accepted, current| ((accepted, current), true);
     for (what, accepted, current, unfinished, expected) in [
         ("as it should be", Some("3"), Some("2"), None, whole(3, 2)),
-        ("none yet", None, None, None, whole(2, 2)),
+        ("a backup", None, None, None, doubtful(2, 2)),
         ("rename lost", Some("3"), Some("1"), Some("2"), whole(3, 2)),
         (
             "crash before the epoch",

@@ -32,7 +32,7 @@ pub enum ElectionOutput {
     Elected {
         /// The vote of those that agree. Its round is this server's round from now on.
         vote: Vote,
-        /// The voters that agree.
+        /// The voters that are known to agree. They are a quorum if this server is the leader.
         supporters: BTreeSet<ServerId>,
         /// Whether the leader was found by asking servers that had it before this round,
         /// rather than elected in it.

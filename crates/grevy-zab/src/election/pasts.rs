@@ -216,7 +216,7 @@ impl Election {
                 round: self.round(),
                 epoch: past.epoch,
             };
-            if best.is_none_or(|best| rank(&next) > rank(&best)) {
+            if !self.is_outdone(leader) && best.is_none_or(|best| rank(&next) > rank(&best)) {
                 best = Some(next);
             }
         }

@@ -6,7 +6,7 @@ use grevy_proto::ServerId;
 impl Election {
     /// Whether another server says that it looks for a leader, but casts no vote.
     pub fn abstains(&self, server: ServerId) -> bool {
-        let peer = self.peers.get(&server);
+        let peer = self.peers.get(&server).filter(|peer| !peer.has_withdrawn);
         peer.is_some_and(|peer| peer.connected != Some(false) && peer.looks && peer.casts_no_vote)
     }
 

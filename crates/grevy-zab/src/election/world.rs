@@ -68,6 +68,8 @@ struct World {
     checks: BinaryHeap<Reverse<(Time, usize)>>,
     /// The newest history that a quorum was told of.
     committed: (i64, Zxid),
+    /// The votes for which their own candidates have counted a quorum.
+    won: Vec<Vote>,
 }
 
 impl World {
@@ -99,6 +101,7 @@ impl World {
             sequence: 0,
             checks: BinaryHeap::new(),
             committed: (0, Zxid::ZERO),
+            won: Vec::new(),
         };
         let n = world.servers.len();
         world.connected = (0..n)
@@ -245,6 +248,8 @@ impl World {
                         }
                         () => PeerState::Observing,
                     };
+                    self.won
+                        .extend((state == PeerState::Leading).then_some(vote));
                     let since = self.now;
                     self.servers[i].role = Role::Settled { state, vote, since };
                 }
@@ -255,8 +260,13 @@ impl World {
     }
 
     fn check_elected(&self, i: usize, vote: &Vote, by: &BTreeSet<ServerId>, elsewhere: bool) {
-        assert!(self.memberships.is_quorum(|id| by.contains(&id)), "{by:?}");
         let own = &self.servers[i].candidate;
+        let joins_winner =
+            vote.leader != own.id && self.memberships.is_voter(own.id) && self.won.contains(vote);
+        assert!(
+            joins_winner || self.memberships.is_quorum(|id| by.contains(&id)),
+            "{by:?}"
+        );
         if own.voter_status == VoterStatus::Abstaining {
             assert!(elsewhere && vote.leader != own.id && !by.contains(&own.id));
         }

@@ -156,6 +156,12 @@ impl Leader {
             && !common.members.is_quorum(may_accept)
     }
 
+    /// Whether too few voters have introduced themselves.
+    pub fn is_unreached(&self, common: &Common) -> bool {
+        let has_come = |server| server == common.me || self.is_linked(server);
+        self.phase == Phase::Discovery && !common.members.is_quorum(has_come)
+    }
+
     /// Whether a ping was due so long ago that the learners have left. They may have another leader by now.
     pub(super) fn stood_still(&self, common: &Common, now: Time) -> bool {
         now > self.next_ping + common.silence()

@@ -58,7 +58,17 @@ impl Learner {
         if self.brought_data && told.is_some_and(leaves_out) {
             return Err(given_up(common));
         }
-        if self.kind == LearnerKind::Healing || !differ(common.number, number) {
+        // A backup has no number. A leader without any write makes way once it hears of the backup.
+        let is_blank = told.is_some_and(|it| it.is_blank() && it.has_served_in(epoch));
+        let is_backup = self.kind == LearnerKind::Healing
+            && common.number == 0
+            && common.written == Written::Data;
+        if is_backup && is_blank && number != 0 {
+            return Err(RoleEnded(
+                "this server has restored data, and the leader has none; start all voters".into(),
+            ));
+        }
+        if !differ(common.number, number) {
             return Ok(());
         }
         if common.written != Written::Data {

@@ -1,7 +1,7 @@
 //! Messages and connections of the election port.
 
 use super::{Peer, Role};
-use crate::election::{Vote, answer};
+use crate::election::{Vote, answer, is_withdrawal};
 use crate::learner::LearnerKind;
 use crate::output::Output;
 use crate::time::Time;
@@ -27,8 +27,16 @@ impl Peer {
             }
             Role::Looking(_) | Role::Retired => {}
         }
+        let dials_in_vain = self.dials_in_vain(from, message);
         match &mut self.role {
             Role::Draining { .. } | Role::Retired => {}
+            Role::Learning(learner) if dials_in_vain => {
+                let text = format!(
+                    "server {} was elected, but too few servers reach it; check the network between them",
+                    learner.leader.0
+                );
+                self.look(now, text);
+            }
             Role::Looking(election) => election.handle_notification(now, from, message),
             Role::Leading(leader)
                 if message.state == PeerState::Looking
@@ -52,6 +60,20 @@ impl Peer {
             }
         }
         self.advance(now);
+    }
+
+    /// Whether the leader that this server dials has withdrawn. Without a connection to that leader, a voter's later round is the sign.
+    fn dials_in_vain(&self, from: ServerId, said: &Notification) -> bool {
+        let leader = self.vote.leader;
+        let is_over = match self.common.connected.get(&leader) {
+            Some(false) => {
+                said.state == PeerState::Looking
+                    && said.round > self.round
+                    && self.common.is_voter(from)
+            }
+            _ => from == leader && is_withdrawal(said),
+        };
+        is_over && matches!(&self.role, Role::Learning(learner) if learner.waits_for(leader))
     }
 
     /// Notes that the election connection to `server` came up or went down.
@@ -82,6 +104,11 @@ impl Peer {
             _ => {}
         }
         self.advance(now);
+    }
+
+    /// Whether this server looks for a leader, but is no candidate, because too few voters reach it.
+    pub fn has_withdrawn(&self) -> bool {
+        matches!(&self.role, Role::Looking(election) if election.has_withdrawn())
     }
 
     /// The connected servers that have shown themselves as Grevy servers.

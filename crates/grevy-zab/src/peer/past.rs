@@ -285,6 +285,7 @@ impl Peer {
             run: common.run,
             to: 0,
             served_in: common.served_in,
+            is_restored: takes_part && self.may_lack() && common.written == Written::Data,
         }
     }
 

@@ -51,7 +51,8 @@ impl Peer {
         let Role::Looking(election) = &self.role else {
             return;
         };
-        let votes_for_itself = election.proposal().leader == self.common.me;
+        let votes_for_itself =
+            election.proposal().leader == self.common.me && !election.has_withdrawn();
         let mut is_late =
             |server| election.is_followed_in_vain(server) && self.sent_away.insert(server);
         let common = &mut self.common;
@@ -129,6 +130,12 @@ impl Peer {
         if let Some(first) = self.parked_observers.get_mut(&link) {
             first.get_or_insert(packet);
             return;
+        }
+        if let (Role::Learning(learner), Packet::LeaderInfo { epoch, .. }) = (&self.role, &packet)
+            && learner.link() == Some(link)
+            && self.stays_ahead_of(now, *epoch)
+        {
+            return self.keep_out(now);
         }
         let result = match &mut self.role {
             Role::Leading(leader) => {

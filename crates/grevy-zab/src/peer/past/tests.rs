@@ -443,3 +443,20 @@ fn an_empty_server_votes_beside_a_given_up_one_unless_that_has_the_longer_histor
         assert_eq!(peer.candidate(), expected, "{given_up}");
     }
 }
+
+#[test]
+fn only_lasting_service_in_an_earlier_epoch_keeps_a_server_out() {
+    for (served, attempts, pause, expected) in [
+        (2, 30, 1_000_000, true),
+        // The leader is deposed, and has not noticed yet, or was frozen.
+        (2, 30, 1_000, false),
+        (2, 2, 60_000_000, false),
+        (1, 30, 1_000_000, false),
+    ] {
+        let mut peer = joined(Written::Data, 2, 98, "data");
+        peer.common.epochs.current = Epoch(3);
+        peer.common.pasts.get_mut(&ServerId(2)).unwrap().served_in = Epoch(served);
+        let keeps_out = (0..attempts).any(|it| peer.stays_ahead_of(Time(it * pause), Epoch(2)));
+        assert_eq!(keeps_out, expected, "{served} {attempts} {pause}");
+    }
+}
