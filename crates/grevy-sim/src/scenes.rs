@@ -11,6 +11,7 @@ mod interrupted;
 mod java;
 mod lost;
 mod parted;
+mod partial;
 mod passing;
 mod pauses;
 mod removal;
@@ -34,15 +35,17 @@ pub use interrupted::{Outage, interrupted_elections};
 pub use java::java_learners;
 pub use lost::lost_for_good;
 pub use parted::{lost_server_returns, member_ran_alone};
+pub use partial::{Ports, partial_partition};
 pub use passing::{
-    Crash, change_broken_off, heir_that_stands_still, held_lock, passing_data, unreachable_heir,
+    Crash, change_broken_off, heir_that_stands_still, held_lock, passing_data, restored_heir,
+    unreachable_heir,
 };
 pub use pauses::{counter_runs_out, rolling_restart};
 pub use removal::{
     WithoutVote, change_half_heard, change_interrupted, leader_removed, vote_given_back,
 };
-pub use restore::{Failing, restored_while_running};
-pub use restored::{RestoredFrom, all_restored, restored_and_down};
+pub use restore::{Failing, restored_amid_faults, restored_while_running};
+pub use restored::{RestoredFrom, all_restored, backup_and_down, restored_and_down};
 pub use room::full_together;
 pub use routes::{Sessions, changing_masters};
 pub use sessions::{Deafness, deaf_servers};

@@ -1,13 +1,14 @@
 //! Runs scenes of ensembles with several seeds, and again with a planted bug that they must show.
 
 use grevy_sim::scenes::{
-    Absence, Deafness, Failing, Loss, Order, Outage, RestoredFrom, Sessions, Trouble, WithoutVote,
-    all_restored, bare_quorum, change_broken_off, change_half_heard, change_interrupted,
-    changing_masters, counter_runs_out, deaf_servers, dying_clients, emptied_after_growth,
-    emptied_and_down, emptied_beside_strange_data, frozen_before_newleader, full_together,
-    heir_that_stands_still, held_lock, interrupted_elections, java_learners, lagging,
-    lagging_and_damaged, leader_cut_off, leader_removed, lost_for_good, lost_server_returns,
-    member_ran_alone, one_becomes_three, passing_data, restored_and_down, restored_while_running,
+    Absence, Deafness, Failing, Loss, Order, Outage, Ports, RestoredFrom, Sessions, Trouble,
+    WithoutVote, all_restored, backup_and_down, bare_quorum, change_broken_off, change_half_heard,
+    change_interrupted, changing_masters, counter_runs_out, deaf_servers, dying_clients,
+    emptied_after_growth, emptied_and_down, emptied_beside_strange_data, frozen_before_newleader,
+    full_together, heir_that_stands_still, held_lock, interrupted_elections, java_learners,
+    lagging, lagging_and_damaged, leader_cut_off, leader_removed, lost_for_good,
+    lost_server_returns, member_ran_alone, one_becomes_three, partial_partition, passing_data,
+    restored_amid_faults, restored_and_down, restored_heir, restored_while_running,
     rolling_restart, stranded_clients, stranded_clients_with, turmoil, two_emptied, unknown_epoch,
     unreachable_heir, vote_given_back, voters_changed_by_files, with_other_data,
 };
@@ -574,4 +575,40 @@ fn voters_change_by_files_without_loss_although_disks_are_emptied() {
     // Each of the later seeds loses a disk while the servers' files differ.
     let seeds = [1, 2, 33, 221, 238, 263, 487];
     passes_and_finds(voters_changed_by_files, &seeds, Bug::VotesWithoutHistory);
+}
+
+#[test]
+fn a_server_with_a_backup_waits_for_one_that_may_have_more() {
+    passes_and_finds(backup_and_down, &[1, 2], Bug::VotesWithoutHistory);
+}
+
+#[test]
+fn restores_amid_faults_are_whole() {
+    passes_and_finds(restored_amid_faults, &[1, 2, 3], Bug::RestoresAlone);
+}
+
+#[test]
+fn a_restored_copy_that_comes_last_keeps_its_data() {
+    for seed in 1..=4 * SEEDS {
+        let outcome = restored_heir(seed, None);
+        assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+    }
+    let mut outcomes =
+        (1..=4 * SEEDS).map(|seed| restored_heir(seed, Some(Bug::MistakesHistories)));
+    assert!(outcomes.any(|it| !it.violations.is_empty()));
+}
+
+#[test]
+fn a_connected_quorum_elects_a_leader_beside_candidates_that_few_reach() {
+    for (ports, seconds) in [(Ports::Both, 5), (Ports::Election, 5), (Ports::Quorum, 40)] {
+        // With each seed, the best candidates are outside the quorum.
+        for seed in [31, 71, 132, 198, 201, 233, 392] {
+            let outcome = partial_partition(seed, ports, Duration::from_secs(seconds));
+            assert!(
+                outcome.violations.is_empty(),
+                "{ports:?} {}",
+                outcome.failure()
+            );
+        }
+    }
 }

@@ -5,6 +5,8 @@
 //! themselves.
 
 use super::growth::{await_service, growing, leader, wake_clients};
+use super::restored::INCOMPLETE;
+use super::turmoil::shake;
 use super::{restart, stop};
 use crate::checkers::{check_by, p17};
 use crate::operation::{CreateCall, CreateOp, Operation};
@@ -188,6 +190,37 @@ pub fn heir_that_stands_still(seed: u64) -> Outcome {
         if !old.has_znode(OF_OLD) || !new.has_znode(LASTING) {
             let what = "one of two histories with data is gone".into();
             world.ctx.history.violate("P32", what);
+        }
+    })
+}
+
+/// The old server is restored from a copy that may lack something. Its data must win unless clients have left a znode, and
+/// must stay in any case. With every other seed, faults may keep the others from making way.
+pub fn restored_heir(seed: u64, bug: Option<Bug>) -> Outcome {
+    scene(seed, bug, |world| {
+        begin(world);
+        match seed % 3 {
+            0 => {}
+            1 => use_briefly(world),
+            _ => _ = order_until(world, true, |_| LASTING.into(), |path| create(&path, 0)),
+        }
+        let has_lasting = |world: &World| world.servers[1..].iter().all(|it| it.has_znode(LASTING));
+        let was_written = has_lasting(world);
+        world.servers[OLD].disk.put(INCOMPLETE, b"");
+        restart(world, OLD);
+        if seed.is_multiple_of(2) {
+            shake(world);
+            world.heal();
+        } else if !was_written {
+            await_old_data(world);
+        }
+        world.run_for(Duration::from_secs(30));
+        if !world.servers[OLD].has_znode(OF_OLD) || has_lasting(world) != was_written {
+            let what = "a restored copy has replaced other data, or was replaced".into();
+            world.ctx.history.violate("P32", what);
+        } else if leader(world).is_none() {
+            let what = "there is no leader beside a restored copy".into();
+            world.ctx.history.violate("L1", what);
         }
     })
 }

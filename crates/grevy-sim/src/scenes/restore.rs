@@ -1,7 +1,9 @@
 //! Scenes of an ensemble that goes back to a backup while clients write.
 
 use super::growth::leader;
-use super::options;
+use super::turmoil::shake;
+use super::{options, step_until};
+use crate::options::Options;
 use crate::planted::Bug;
 use crate::run::{Outcome, play};
 use crate::world::World;
@@ -74,6 +76,34 @@ pub fn restored_while_running(
             fail(world, &failed);
         }
         world.run_for(Duration::from_secs(2));
+        world.end();
+    })
+}
+
+/// Restores several backups in any kind of ensemble. Faults come during the comparison and right after the proposal.
+pub fn restored_amid_faults(seed: u64, bug: Option<Bug>) -> Outcome {
+    let mut options = options(seed, bug);
+    (options.think, options.requests) = (100_000, u64::MAX);
+    options.ensemble = Options::ensemble(seed).ensemble;
+    play(options, |world| {
+        for _ in 0..5 {
+            world.run_for(Duration::from_secs(1));
+            let backup = back_up(world);
+            world.run_for(Duration::from_secs(1));
+            shake(world);
+            step_until(world, Duration::from_secs(10), |it| leader(it).is_some());
+            let Some((backup, leader)) = backup.zip(leader(world)) else {
+                continue;
+            };
+            world.servers[leader].begin_restore(&world.ctx, backup);
+            while world.servers[leader].go_on_restoring(&mut world.ctx) {
+                world.run_for(Duration::from_millis(20));
+                if world.random.one_in(10) {
+                    shake(world);
+                }
+            }
+            shake(world);
+        }
         world.end();
     })
 }

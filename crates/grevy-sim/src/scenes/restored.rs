@@ -4,18 +4,23 @@ use super::growth::{await_service, end_without_third};
 use super::{options, restart, stop};
 use crate::planted::Bug;
 use crate::run::{Outcome, play};
+use crate::world::World;
+use grevy_storage::testing::MemDisk;
 use std::time::Duration;
 
+const WHOLE: usize = 0;
+const RESTORED: usize = 1;
+const LAGGING: usize = 2;
+
 /// The note beside the snapshots that says that transactions may be missing.
-const INCOMPLETE: &str = "/data/version-2/grevy.incomplete";
+pub(super) const INCOMPLETE: &str = "/data/version-2/grevy.incomplete";
 
 /// One server lags behind, then all stop and come back with a copy of what they had. None of them is
 /// sure to have everything: they go on with the longest history.
 pub fn all_restored(seed: u64) -> Outcome {
     play(options(seed, None), |world| {
-        let lagging = 2;
         world.run_for(Duration::from_secs(2));
-        stop(world, lagging);
+        stop(world, LAGGING);
         world.run_for(Duration::from_secs(2));
         let clients = world.clients.iter_mut();
         clients.for_each(|client| client.quiet = true);
@@ -46,22 +51,43 @@ pub enum RestoredFrom {
 /// One server lags behind, the next is restored, and the third, which may have more than either, is
 /// down: the two wait for it. With the bug, they do not.
 pub fn restored_and_down(seed: u64, from: RestoredFrom, bug: Option<Bug>) -> Outcome {
-    play(options(seed, bug), |world| {
-        let (whole, restored, lagging) = (0, 1, 2);
-        world.run_for(Duration::from_secs(2));
-        stop(world, lagging);
-        let copy = world.servers[restored].disk.copied();
-        world.run_for(Duration::from_secs(2));
-        stop(world, whole);
-        stop(world, restored);
-        match from {
-            RestoredFrom::Incomplete => {
-                for server in [restored, lagging] {
-                    world.servers[server].disk.put(INCOMPLETE, b"");
-                }
+    restore_beside_lagging(seed, bug, |world, copy| match from {
+        RestoredFrom::Incomplete => {
+            for server in [RESTORED, LAGGING] {
+                world.servers[server].disk.put(INCOMPLETE, b"");
             }
-            RestoredFrom::Running => world.servers[restored].disk = copy,
         }
-        end_without_third(world, [restored, lagging]);
+        RestoredFrom::Running => world.servers[RESTORED].disk = copy,
+    })
+}
+
+/// Like [`restored_and_down`], from a backup that has only snapshots and logs.
+pub fn backup_and_down(seed: u64, bug: Option<Bug>) -> Outcome {
+    restore_beside_lagging(seed, bug, |world, copy| {
+        for (path, _) in copy.files() {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            if !name.starts_with("snapshot.") && !name.starts_with("log.") {
+                copy.lose(&path);
+            }
+        }
+        world.servers[RESTORED].disk = copy;
+    })
+}
+
+/// Copies a disk, lets two servers go on, and stops these. `restore` gets the copy, and then the whole server stays down.
+fn restore_beside_lagging(
+    seed: u64,
+    bug: Option<Bug>,
+    restore: impl FnOnce(&mut World, MemDisk),
+) -> Outcome {
+    play(options(seed, bug), |world| {
+        world.run_for(Duration::from_secs(2));
+        stop(world, LAGGING);
+        let copy = world.servers[RESTORED].disk.copied();
+        world.run_for(Duration::from_secs(2));
+        stop(world, WHOLE);
+        stop(world, RESTORED);
+        restore(world, copy);
+        end_without_third(world, [RESTORED, LAGGING]);
     })
 }
