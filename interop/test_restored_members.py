@@ -83,6 +83,7 @@ def test_a_backup_beats_a_server_with_only_sessions_after_the_third_is_given_up(
     ensemble.kill(2, 3)
     ensemble.start(2, 3).kill(2, 3)
     ensemble.spawn(1, 2)
+    ensemble.await_log(1, "grevy continue")
     command = [ensemble[1].binary(), "continue", "--without", "3", "--yes", ensemble[1].data]
     wait_until(lambda: subprocess.run(command, timeout=60, check=False).returncode == 0, "server 1 goes on")
     ensemble.await_same(1, 2)

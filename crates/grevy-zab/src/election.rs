@@ -54,6 +54,8 @@ struct Peer {
     looks: bool,
     /// Whether it last said that too few voters reach it.
     has_withdrawn: bool,
+    /// Whether it last said that it leads, with the voters that count here.
+    leads_alike: bool,
     /// When it was last answered.
     answered_at: Option<Time>,
 }
@@ -252,6 +254,11 @@ impl Election {
         self.peers.entry(server).or_default().connected = Some(connected);
         if connected {
             self.send(server);
+            // The voter may complete a quorum, and only voters are told the result unasked.
+            if !self.memberships.is_voter(self.candidate.id) {
+                self.interval = self.config.min_interval;
+                self.resend_at = self.resend_at.min(now + self.interval);
+            }
         } else {
             self.forget_disputed_vote(server);
             if self.pasts.remove(&server).is_some() || self.is_in_doubt() {
@@ -312,7 +319,9 @@ impl Election {
             && said.zxid != Zxid(-1)
             && self.memberships.is_voter(said.leader);
         let has_leader = said.state != PeerState::Looking;
+        let leads_alike = said.state == PeerState::Leading && self.counts_alike(said);
         let peer = self.peers.entry(from).or_default();
+        peer.leads_alike = leads_alike;
         let had_leader = core::mem::replace(&mut peer.has_leader, has_leader);
         peer.casts_no_vote = !votes;
         match said.state {

@@ -106,8 +106,7 @@ fn state_and_why(peer: &Peer) -> (&'static str, String) {
                 return (NONE, dispute(&parted, &unreachable));
             }
             if peer.has_withdrawn() {
-                let why = "it lets others lead, because too few voters reach it; check the network and firewalls for its quorum port and its election port";
-                return (NONE, why.to_owned());
+                return (NONE, withdrawn(&unreachable));
             }
             let missing = peer.waits_for();
             if !missing.is_empty() {
@@ -175,6 +174,17 @@ fn dispute(parted: &BTreeSet<ServerId>, unreachable: &[ServerId]) -> String {
         "the ensemble went on while {parted} ran alone or counted as lost, so their data differs. {first} whose data stays. To keep the \
          ensemble's, empty {parted}. Otherwise empty all servers but the one with the right data. To empty a server, \
          stop it, move version-2 out of its dataDir and dataLogDir, and start it"
+    )
+}
+
+/// Says why a server is no candidate.
+fn withdrawn(unreachable: &[ServerId]) -> String {
+    let start = match unreachable {
+        [] => String::new(),
+        servers => format!("start {}, or ", names(servers)),
+    };
+    format!(
+        "it lets others lead, because too few voters reach it; {start}check the network for its quorum port and its election port"
     )
 }
 

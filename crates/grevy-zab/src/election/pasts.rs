@@ -362,8 +362,10 @@ impl Election {
             voters.retain(|voter| self.told(*voter).is_none() && !self.is_lost(*voter));
             return voters;
         }
-        let best = self.best_vote();
-        let missing = best.and_then(|best| self.missing(best.leader));
+        let best = self.best_vote().map(|it| it.leader);
+        let missing = best
+            .or_else(|| self.best_withdrawn())
+            .and_then(|it| self.missing(it));
         missing.unwrap_or_default()
     }
 }

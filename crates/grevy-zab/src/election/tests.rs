@@ -619,3 +619,16 @@ fn a_newer_configuration_ends_the_election_if_it_changes_anything() {
         );
     }
 }
+
+#[test]
+fn an_observer_asks_again_soon_after_a_voter_has_come() {
+    let observer = Candidate {
+        id: ServerId(9),
+        ..start(3, VoterStatus::Normal).candidate
+    };
+    let mut election = Election::start(at(0), observer, members(3), 0, CONFIG);
+    election.handle_timeout(at(300));
+    election.handle_timeout(at(900));
+    election.handle_peer(at(1_000), ServerId(2), true);
+    assert_eq!(election.next_timeout(), Some(at(1_300)));
+}

@@ -5,6 +5,7 @@
 
 use super::vote::{Record, Vote};
 use super::{Election, ElectionOutput, Peer, VoterStatus};
+use crate::membership::EnsembleMembers;
 use crate::past::{Holds, Past};
 use crate::time::Time;
 use core::time::Duration;
@@ -107,13 +108,29 @@ impl Election {
             let leads = |it: &Record| it.state == PeerState::Leading && it.vote == **vote;
             let peer = self.peers.get(&vote.leader);
             self.votes.get(&vote.leader).is_some_and(leads)
-                && peer.is_some_and(|it| it.connected == Some(true) && it.has_leader)
+                && peer.is_some_and(|it| it.connected == Some(true) && it.leads_alike)
                 && self.electable(vote)
         };
         let won = self.cast.values().find(has_won).copied();
         won.filter(|_| {
             self.is_stalled && self.counts() && self.candidate.voter_status == VoterStatus::Normal
         })
+    }
+
+    /// Whether each quorum of the sender is one here, too. The sender's `zoo.cfg` may name fewer voters.
+    pub(super) fn counts_alike(&self, said: &Notification) -> bool {
+        let told = said
+            .config
+            .as_deref()
+            .and_then(|it| EnsembleMembers::parse(it).ok());
+        self.memberships.proposed().is_none()
+            && told.is_some_and(|it| it.quorum == self.memberships.committed().quorum)
+    }
+
+    /// The server with the longest history among those that have withdrawn.
+    pub(super) fn best_withdrawn(&self) -> Option<ServerId> {
+        let withdrawn = self.pasts.iter().filter(|(it, _)| self.is_withdrawn(**it));
+        Some(*withdrawn.max_by_key(|(_, it)| (it.epoch, it.end))?.0)
     }
 
     /// Whether this server has connections, but not to a quorum.

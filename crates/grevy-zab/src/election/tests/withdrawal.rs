@@ -43,10 +43,17 @@ fn a_voter_whose_candidate_withdraws_begins_another_round() {
 
 #[test]
 fn a_voter_that_hears_no_quorum_joins_only_a_leader_that_it_voted_for() {
-    for (leading, expected) in [("1.5.2@1", "=1.5.2@1 by 1,2"), ("2.5.2@1", ">5 1.5.2@1")] {
+    for (leading, voters, expected) in [
+        ("1.5.2@1", 5, "=1.5.2@1 by 1,2"),
+        ("2.5.2@1", 5, ">5 1.5.2@1"),
+        // The leader has counted by an outdated file.
+        ("1.5.2@1", 3, ">5 1.5.2@1"),
+    ] {
+        let mut leads = said(Leading, leading);
+        leads.config = Some(members(voters).committed().to_string().into());
         let mut election = with_one_neighbour();
         election.handle_notification(at(0), ServerId(2), &said(Looking, "1.5.2@1"));
-        election.handle_notification(at(0), ServerId(2), &said(Leading, leading));
+        election.handle_notification(at(0), ServerId(2), &leads);
         election.handle_timeout(at(300));
         assert_eq!(last_output(&mut election), expected);
     }
@@ -98,4 +105,13 @@ fn a_candidate_that_yields_stands_again_if_the_others_elect_nobody() {
     assert_eq!(outputs(&mut election), [">2 none@1", ">3 none@1"]);
     election.handle_timeout(at(2_000));
     assert_eq!(last_output(&mut election), ">3 1.5.1@1");
+}
+
+#[test]
+fn an_emptied_server_names_the_missing_voters_beside_one_that_has_withdrawn() {
+    let mut election = start(5, VoterStatus::Abstaining);
+    let mut message = withdrawal(1);
+    message.config = Some("version=0\n#history data 1 7 0 5 9 1:2:3:4:5/3".into());
+    election.handle_notification(at(0), ServerId(2), &message);
+    assert_eq!(election.waits_for(), [3, 4, 5].map(ServerId).into());
 }
