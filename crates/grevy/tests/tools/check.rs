@@ -3,10 +3,30 @@
 use crate::test_server::{TestServer, directory, finish, grevy};
 use grevy_tls::testing::{Authority, pem};
 use std::fs;
+use std::io::Read as _;
 use std::net::TcpListener;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
+
+/// Script of a shell that looks like a server of ZooKeeper. Tells that it runs, and waits for the end of its input.
+const STAND_IN: &str = "echo; read line";
+
+/// Returns the output of `grevy migrate check` while `java` runs [`STAND_IN`].
+fn check_migration(file: &Path, mut java: Command) -> String {
+    let mut java = java
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .expect("a shell");
+    // `spawn` may return before the system shows the arguments of the process.
+    let mut output = java.stdout.take().expect("a pipe");
+    output.read_exact(&mut [0]).expect("the shell runs");
+    let (_, out, _) = finish(grevy(&["migrate", "check", &file.to_string_lossy()]));
+    drop(java.stdin.take());
+    java.wait().expect("it ends");
+    out
+}
 
 /// Checks a configuration. Returns the exit code and the output.
 fn check(directory: &Path, arguments: &[&str]) -> (i32, String) {
@@ -211,17 +231,11 @@ fn certificates_for_other_hosts_are_noticed_beside_a_running_server() {
     assert!(out.contains("is using the data"), "{out}");
     assert!(out.contains(doubt), "{out}");
 
-    // Looks like a server of ZooKeeper, and waits for the end of its input.
     let file = directory.join("zoo.cfg");
-    let mut java = Command::new("sh")
-        .arg(write("org.apache.QuorumPeerMain", "read line".to_owned()))
-        .arg(&file)
-        .stdin(Stdio::piped())
-        .spawn()
-        .expect("a shell");
-    let (_, out, _) = finish(grevy(&["migrate", "check", &file.to_string_lossy()]));
-    drop(java.stdin.take());
-    java.wait().expect("it ends");
+    let mut java = Command::new("sh");
+    java.arg(write("org.apache.QuorumPeerMain", STAND_IN.to_owned()))
+        .arg(&file);
+    let out = check_migration(&file, java);
     for expected in [
         "running  ZooKeeper as process ",
         doubt,
@@ -239,22 +253,16 @@ fn flags_in_variables_and_files_of_a_java_server_are_to_be_carried_over() {
         fs::write(directory.join(name), text).expect("a file for the test")
     };
     write("options", "# limits\n-Djute.maxbuffer=4194304\n");
-    // Looks like a server of ZooKeeper, and waits for the end of its input.
-    write("@options", "read line");
-    let mut java = Command::new("sh")
-        .arg0("java")
+    write("@options", STAND_IN);
+    let mut java = Command::new("sh");
+    java.arg0("java")
         .args(["@options", "org.apache.QuorumPeerMain", "zoo.cfg"])
         .current_dir(directory)
         .env("JAVA_TOOL_OPTIONS", "-Dzookeeper.extendedTypesEnabled=true")
         .env("JDK_JAVA_OPTIONS", "-Dzookeeper.snapCount=5000")
-        .env("_JAVA_OPTIONS", "-Dzookeeper.skipACL=yes")
-        .stdin(Stdio::piped())
-        .spawn()
-        .expect("a shell");
+        .env("_JAVA_OPTIONS", "-Dzookeeper.skipACL=yes");
     let file = directory.join("zoo.cfg");
-    let (_, out, _) = finish(grevy(&["migrate", "check", &file.to_string_lossy()]));
-    drop(java.stdin.take());
-    java.wait().expect("it ends");
+    let out = check_migration(&file, java);
     let carried = out.lines().filter_map(|line| line.strip_prefix("carry"));
     let expected = [
         "-Dzookeeper.extendedTypesEnabled=true",
