@@ -26,6 +26,7 @@ pub(super) struct Yield {
 }
 
 impl Yield {
+    /// The time at which this server stands again, unless another one finds a leader first.
     pub fn ends_at(self) -> Time {
         self.idle_since
             .map_or(self.until, |since| self.until.min(since + CHANCE))
@@ -90,10 +91,11 @@ impl Election {
     /// the round of a server that has withdrawn, which ignores earlier votes.
     pub(super) fn hear_of_withdrawal(&mut self, from: ServerId, said: &Notification) {
         self.peers.entry(from).or_default().has_withdrawn = is_withdrawal(said);
-        let round = said.round.max(
-            self.round()
-                .saturating_add(i64::from(self.proposal.leader == from)),
-        );
+        let was_chosen = self.proposal.leader == from;
+        let round = self
+            .round()
+            .saturating_add(was_chosen.into())
+            .max(said.round);
         if is_withdrawal(said) && round > self.round() && self.listens() {
             self.votes.clear();
             self.proposal.round = round;
