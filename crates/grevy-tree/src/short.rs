@@ -1,6 +1,6 @@
 //! Compares and copies short byte strings, such as names and paths, without calling the C library.
 //!
-//! The packages use musl, which goes through short strings byte by byte. Its calls took a sixth of the time of a large multi.
+//! A call takes longer than the work itself, and the packages use musl, which compares byte by byte.
 
 /// Compares two strings. Calling `memcmp` for short ones took a twentieth of the time of a pipelined read.
 #[inline]

@@ -10,6 +10,8 @@
 )]
 
 mod allocator;
+#[cfg(all(target_arch = "x86_64", any(target_env = "musl", test)))]
+mod copy;
 #[cfg(target_env = "gnu")]
 mod glibc;
 #[cfg(target_env = "musl")]
