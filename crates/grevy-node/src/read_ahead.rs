@@ -9,7 +9,7 @@ use grevy_tree::Tree;
 /// Number of requests that are looked at together.
 const AT_ONCE: usize = 32;
 /// A tree with fewer znodes is in the cache anyway. Small in builds with assertions, so that tests read ahead.
-const LARGE_TREE: usize = if cfg!(debug_assertions) { 2 } else { 16 << 10 };
+const LARGE_TREE: usize = if cfg!(debug_assertions) { 2 } else { 2 << 10 };
 /// Longer requests are left out, because finding their znode twice would take long. In bytes.
 const LONG: usize = 1024;
 

@@ -454,7 +454,8 @@ fn get_ephemerals<W>(
         let at = out.len();
         0i32.encode(out);
         let len = i32::try_from(znode.write_path(out)).unwrap_or(i32::MAX);
-        match out[at + 4..].starts_with(prefix.as_bytes()) {
+        // glibc takes longer to compare with an empty text than this loop takes for all else.
+        match prefix.is_empty() || out[at + 4..].starts_with(prefix.as_bytes()) {
             true => {
                 out[at..at + 4].copy_from_slice(&len.to_be_bytes());
                 count += 1;

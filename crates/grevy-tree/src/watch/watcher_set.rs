@@ -8,6 +8,8 @@ use alloc::vec::Vec;
 
 /// Most watchers in a chunk.
 const CHUNK: usize = 256;
+/// Watchers in a line of the processor's cache.
+const ROW: usize = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct WatcherSet {
@@ -77,7 +79,18 @@ impl WatcherSet {
             return (0, Err(0));
         };
         let number = later.partition_point(|chunk| chunk.from <= watcher);
-        (number, self.chunks[number].watchers.binary_search(&watcher))
+        (number, self.chunks[number].search(watcher))
+    }
+}
+
+impl Chunk {
+    /// Searches like `binary_search`, which would wait for memory in each step. The processor loads the starts of all rows together.
+    fn search(&self, watcher: WatcherId) -> Result<usize, usize> {
+        let later_rows = self.watchers.chunks(ROW).skip(1);
+        let start = ROW * later_rows.filter(|row| row[0] <= watcher).count();
+        let row = &self.watchers[start..self.watchers.len().min(start + ROW)];
+        let found = row.binary_search(&watcher);
+        found.map(|at| start + at).map_err(|at| start + at)
     }
 }
 
