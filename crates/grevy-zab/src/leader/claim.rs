@@ -13,7 +13,7 @@
 //! which may be older than the epoch. A voter may tell of its history only after it has introduced itself. Nothing is refuted before that.
 
 use crate::common::{Common, Timing};
-use crate::past::{Holds, Origin, Past};
+use crate::past::{Holds, Origin, Past, Voters};
 use crate::time::Time;
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
@@ -171,6 +171,7 @@ impl Claim {
         let quorum = &common.members.committed().quorum;
         if quorum.is_quorum(|server| !objectors.contains(&server))
             || may_have_missed(common, &objectors)
+            || were_minority(common, &objectors)
         {
             return match voters.any(|server| self.may_come(common, now, server)) {
                 true => Verdict::Doubtful,
@@ -206,6 +207,23 @@ fn may_have_missed(common: &Common, objectors: &BTreeSet<ServerId>) -> bool {
         && objectors.len() * 2 == voters
         && common.number > Origin::BEGUN_ALONE
         && objectors.iter().any(shares)
+}
+
+/// Whether the `objectors` were a minority of this history's voters, of which the operator has removed some since.
+fn were_minority(common: &Common, objectors: &BTreeSet<ServerId>) -> bool {
+    let Some(earlier) = common.voters.as_ref().map(Voters::servers) else {
+        return false;
+    };
+    // Histories without a number are recognised by their voters.
+    let shares = |past: &Past| {
+        let voters = past.origin.voters.as_ref().map(Voters::servers);
+        past.origin.number == common.number && voters == Some(earlier)
+    };
+    let mut pasts = objectors.iter().filter_map(|it| common.pasts.get(it));
+    !earlier.is_subset(&common.members.voters())
+        && objectors.is_subset(earlier)
+        && objectors.len() * 2 < earlier.len()
+        && pasts.any(shares)
 }
 
 #[cfg(test)]

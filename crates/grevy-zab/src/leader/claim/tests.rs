@@ -1,6 +1,6 @@
 use crate::common::Epochs;
 use crate::output::{LinkId, Output, Part};
-use crate::past::Written;
+use crate::past::{Origin, Written};
 use crate::peer::Peer;
 use crate::testing::{
     at, elect, follower, introduce_from, introduce_grevy, member_of, outputs, save, says, warnings,
@@ -284,5 +284,25 @@ fn a_restored_copy_does_not_object_though_its_summary_comes_late() {
         assert!(!peer.is_refuted(), "{earlier:?}");
         peer.handle_timeout(peer.next_timeout().unwrap());
         assert!(promises(&outputs(&mut peer)), "{earlier:?}");
+    }
+}
+
+#[test]
+fn two_of_three_voters_may_have_missed_an_epoch_of_five() {
+    for (own, others, is_refuted) in [
+        ("0 1:2:3:4:5/3", "0 1:2:3:4:5/3", false),
+        ("0 1:2:3:4:5/3", "0 1:2:3/2", true),
+        ("0 1:2:3:4/3", "0 1:2:3:4/3", true),
+    ] {
+        let mut peer = of_epoch_9();
+        let origin: Origin = own.parse().unwrap();
+        (peer.common.number, peer.common.voters) = (origin.number, origin.voters);
+        let lagging = alloc::format!("data 3 7 {} 12884901889 {others}", peer.common.run);
+        for (link, server) in [(LinkId(1), 1), (LinkId(3), 3)] {
+            tell(&mut peer, Time(0), server, &lagging);
+            introduce_grevy(&mut peer, Time(0), link, server, 3);
+        }
+        assert_eq!(peer.is_refuted(), is_refuted, "{own}, {others}");
+        assert_eq!(promises(&outputs(&mut peer)), !is_refuted);
     }
 }
