@@ -114,6 +114,12 @@ class Ensemble:
     def resume(self, sid: int):
         self.servers[sid].resume()
 
+    def name_only(self, sid: int, servers: tuple[int, ...]) -> None:
+        """Gives one server's zoo.cfg only the lines of `servers`, from its next start on."""
+        self[sid].config |= self._views[sid]
+        for other in set(self.ids) - set(servers):
+            del self[sid].config[f"server.{other}"]
+
     def replace(self, sid: int, kind: str):
         """Shuts a server down. Makes one of another kind for the same files, but does not start it."""
         if self.servers[sid].alive():

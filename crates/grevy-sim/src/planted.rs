@@ -112,6 +112,8 @@ pub enum Bug {
     ForgetsDeparture,
     /// Takes the silence of its leader for a long packet, and so keeps its clients while it is cut off.
     KeepsStranded,
+    /// Does not tell servers which voters the files of another one name.
+    OverlooksRivals,
 }
 
 impl Bug {
@@ -139,6 +141,7 @@ impl Bug {
         Self::VotesWithoutHistory,
         Self::TakesItselfForNew,
         Self::MistakesHistories,
+        Self::OverlooksRivals,
         Self::EndsWithoutAWord,
         Self::CountsTwice,
         Self::RepeatsReads,
@@ -194,6 +197,12 @@ pub fn without_origin(config: &str) -> String {
             None => line.to_owned(),
         });
     lines.collect::<Vec<_>>().join("\n")
+}
+
+/// Plants [`Bug::OverlooksRivals`] in the configuration of a notification.
+pub(crate) fn without_servers(config: &str) -> String {
+    let comments = config.lines().filter(|line| line.starts_with('#'));
+    comments.collect::<Vec<_>>().join("\n")
 }
 
 /// Plants [`Bug::ForgetsLimits`] in a frame from a client.

@@ -27,7 +27,7 @@ mod unknown_epoch;
 
 pub use aside::{lagging, with_other_data};
 pub use bare::{Absence, bare_quorum, frozen_before_newleader};
-pub use by_files::voters_changed_by_files;
+pub use by_files::{two_voters_changed_at_once, voters_changed_by_files};
 pub use cut_off::leader_cut_off;
 pub use dying::{Trouble, dying_clients};
 pub use growth::{Order, emptied_after_growth, emptied_and_down, one_becomes_three, two_emptied};

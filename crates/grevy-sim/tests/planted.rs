@@ -56,7 +56,7 @@ const ALONE: &[(Bug, &[&str])] = &[
     (Bug::ShowsHalves, &["P3", "P4", "P10"]),
 ];
 
-/// Bugs of ensembles. `tests/scenes.rs` finds [`Bug::VotesWithoutHistory`],
+/// Bugs of ensembles. `tests/scenes.rs` finds [`Bug::VotesWithoutHistory`], [`Bug::OverlooksRivals`],
 /// [`Bug::MistakesHistories`], [`Bug::EndsWithoutAWord`], [`Bug::CountsTheRemoved`], [`Bug::CountsUnwritten`],
 /// [`Bug::ForgetsPauses`], [`Bug::OverlooksUnread`], [`Bug::EndsUnasked`], [`Bug::AwaitsWholePackets`],
 /// [`Bug::DeletesWhatItGivesUp`], [`Bug::GivesUpForEver`], [`Bug::ForgetsChangesMeanwhile`],
@@ -275,6 +275,7 @@ fn every_bug_of_an_ensemble_is_found() {
         &Bug::VotesWithoutHistory,
         &Bug::TakesItselfForNew,
         &Bug::MistakesHistories,
+        &Bug::OverlooksRivals,
         &Bug::EndsWithoutAWord,
         &Bug::CountsTheRemoved,
         &Bug::CountsUnwritten,

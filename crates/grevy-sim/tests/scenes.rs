@@ -9,8 +9,9 @@ use grevy_sim::scenes::{
     lagging, lagging_and_damaged, leader_cut_off, leader_removed, lost_for_good,
     lost_server_returns, member_ran_alone, one_becomes_three, partial_partition, passing_data,
     restored_amid_faults, restored_and_down, restored_heir, restored_while_running,
-    rolling_restart, stranded_clients, stranded_clients_with, turmoil, two_emptied, unknown_epoch,
-    unreachable_heir, vote_given_back, voters_changed_by_files, with_other_data,
+    rolling_restart, stranded_clients, stranded_clients_with, turmoil, two_emptied,
+    two_voters_changed_at_once, unknown_epoch, unreachable_heir, vote_given_back,
+    voters_changed_by_files, with_other_data,
 };
 use grevy_sim::{Bug, Outcome};
 use std::time::Duration;
@@ -575,6 +576,13 @@ fn voters_change_by_files_without_loss_although_disks_are_emptied() {
     // Each of the later seeds loses a disk while the servers' files differ.
     let seeds = [1, 2, 33, 221, 238, 263, 487];
     passes_and_finds(voters_changed_by_files, &seeds, Bug::VotesWithoutHistory);
+}
+
+#[test]
+fn two_voters_change_by_files_without_a_second_leader() {
+    // With 12 and 15, two of the three remaining voters have missed an epoch. With 234, both sides elect at once.
+    let seeds = [12, 15, 19, 20, 234];
+    passes_and_finds(two_voters_changed_at_once, &seeds, Bug::OverlooksRivals);
 }
 
 #[test]

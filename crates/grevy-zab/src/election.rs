@@ -17,6 +17,7 @@ mod output;
 mod parted;
 mod pasts;
 mod report;
+mod rivals;
 mod vote;
 mod withdrawal;
 
@@ -27,7 +28,7 @@ pub use output::ElectionOutput;
 pub use vote::Vote;
 pub(crate) use withdrawal::is_withdrawal;
 
-use crate::membership::{EnsembleMembers, Memberships};
+use crate::membership::{EnsembleMembers, Memberships, Quorum};
 use crate::past::Past;
 use crate::time::Time;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -56,6 +57,8 @@ struct Peer {
     has_withdrawn: bool,
     /// Whether it last said that it leads, with the voters that count here.
     leads_alike: bool,
+    /// Whether it looks for a leader, and its files name other voters.
+    may_become_rival: bool,
     /// When it was last answered.
     answered_at: Option<Time>,
 }
@@ -84,6 +87,8 @@ pub struct Election {
     past: Option<Past>,
     /// Summaries of the others' histories, as long as they are connected.
     pasts: BTreeMap<ServerId, Past>,
+    /// The quorums of voters with other files; see [`rivals`].
+    rivals: BTreeMap<ServerId, Quorum>,
     /// See [`Election::trusts`].
     trusts: bool,
     /// See [`Election::go_on_without`].
@@ -130,6 +135,7 @@ impl Election {
             peers: BTreeMap::new(),
             past: None,
             pasts: BTreeMap::new(),
+            rivals: BTreeMap::new(),
             trusts: false,
             lost: BTreeSet::new(),
             patience: Some(now + config.begin_wait),
@@ -315,6 +321,7 @@ impl Election {
         }
         self.hear_of_history(from, said);
         self.hear_of_withdrawal(from, said);
+        self.hear_of_rival(from, said);
         let votes = said.state == PeerState::Looking
             && said.zxid != Zxid(-1)
             && self.memberships.is_voter(said.leader);
@@ -490,6 +497,7 @@ impl Election {
             return;
         }
         let mut supporters = supporters(&self.established, record);
+        let joins_rival = self.may_join_rival(leader, &supporters);
         if self.may_complete(record) {
             supporters.insert(self.candidate.id);
         }
@@ -499,7 +507,9 @@ impl Election {
             true => self.is_quorum(&supporters),
             false => {
                 let quorum = &self.memberships.committed().quorum;
-                quorum.is_quorum(|id| supporters.contains(&id))
+                joins_rival
+                    || quorum.is_quorum(|id| supporters.contains(&id))
+                        && self.rivals_of(&supporters).is_empty()
             }
         };
         if is_enough && self.leads(&self.established, record) {
@@ -543,10 +553,7 @@ impl Election {
             return;
         }
         self.review_candidacy(now);
-        let mut supporters = supporters(&self.votes, &self.own_record());
-        if self.counts() {
-            supporters.insert(self.candidate.id);
-        }
+        let supporters = self.electors();
         let leader = self.proposal.leader;
         let may_lead =
             self.memberships.is_voter(leader) && !self.has_parted(leader) && !self.has_withdrawn;
@@ -562,9 +569,19 @@ impl Election {
             false => self.config.finalize_wait,
         };
         let finalize_at = *self.finalize_at.get_or_insert(now + wait);
-        if now >= finalize_at || !self.better_vote_may_come() {
+        if now >= finalize_at || !(self.better_vote_may_come() || self.rival_may_come(&supporters))
+        {
             self.finish(self.proposal, supporters, false);
         }
+    }
+
+    /// The voters that have this server's present vote, with this one if it counts.
+    fn electors(&self) -> BTreeSet<ServerId> {
+        let mut electors = supporters(&self.votes, &self.own_record());
+        if self.counts() {
+            electors.insert(self.candidate.id);
+        }
+        electors
     }
 
     /// Whether nobody that votes has any history, so that the new leader would begin one.
@@ -665,6 +682,7 @@ impl Election {
 
     fn is_quorum(&self, supporters: &BTreeSet<ServerId>) -> bool {
         self.memberships.is_quorum(|id| supporters.contains(&id))
+            && self.rivals_of(supporters).is_empty()
     }
 }
 

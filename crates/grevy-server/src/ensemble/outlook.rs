@@ -105,6 +105,10 @@ fn state_and_why(peer: &Peer) -> (&'static str, String) {
             if !parted.is_empty() {
                 return (NONE, dispute(&parted, &unreachable));
             }
+            let rivals = peer.rivals();
+            if !rivals.is_empty() {
+                return (NONE, other_voters(&rivals));
+            }
             if peer.has_withdrawn() {
                 return (NONE, withdrawn(&unreachable));
             }
@@ -177,6 +181,15 @@ fn dispute(parted: &BTreeSet<ServerId>, unreachable: &[ServerId]) -> String {
     )
 }
 
+/// Says how to go on beside `rivals`, whose files name other voters.
+fn other_voters(rivals: &BTreeSet<ServerId>) -> String {
+    let rivals = names(rivals);
+    format!(
+        "the zoo.cfg of {rivals} names other voters, which may have a leader and newer writes. Restart {rivals} \
+         with the same server lines as here. To give up those writes instead, stop all servers, and start only those with these lines"
+    )
+}
+
 /// Says why a server is no candidate.
 fn withdrawn(unreachable: &[ServerId]) -> String {
     let start = match unreachable {
@@ -191,31 +204,40 @@ fn withdrawn(unreachable: &[ServerId]) -> String {
 /// Says for whom a server waits that may have lost data, and how to go on with or without them.
 fn lost(peer: &Peer, missing: &BTreeSet<ServerId>, unreachable: &[ServerId]) -> String {
     let servers = names(missing);
-    let start = match missing.iter().any(|server| unreachable.contains(server)) {
-        true => format!(" Start {servers}."),
-        false => String::new(),
+    let away = || missing.iter().filter(|it| unreachable.contains(it));
+    let start = match away().next() {
+        Some(_) => format!(" Start {}.", names(away())),
+        None => String::new(),
     };
     let me = peer.id().0;
     let has = match peer.last() > Zxid::ZERO {
         true => "may lack data",
         false => "has no data",
     };
-    let command = command(missing);
+    // The command is refused for a server that is connected.
+    let voters = peer.voter_reports();
+    let mut here = voters.iter().filter(|it| it.connected == Some(true));
+    let give_up = match here.any(|it| missing.contains(&it.server)) {
+        true => String::new(),
+        false => format!(
+            " If {servers} cannot come back, run in the dataDir of server {me}: {}",
+            command(missing)
+        ),
+    };
     let is_java = |it: &grevy_node::VoterReport| {
         it.connected == Some(true)
             && it.supports.is_some()
             && peer.grevy_neighbours().all(|other| other != it.server)
     };
-    let beside_java = match peer.last() > Zxid::ZERO && peer.voter_reports().iter().any(is_java) {
+    let beside_java = match peer.last() > Zxid::ZERO && voters.iter().any(is_java) {
         true => {
-            " Java servers do not tell what they have. If none has newer data, start this server once with grevy.acceptLostMark=true."
+            " Java servers and Grevy 0.1.0 do not tell what they have. If none has newer data, start this server once with grevy.acceptLostMark=true."
         }
         false => "",
     };
     format!(
         "it {has}, and waits for {servers}, which may have writes that server {me} has lost. Until \
-         then, server {me} does not vote.{start}{beside_java} If {servers} cannot come back, run in the dataDir of \
-         server {me}: {command}"
+         then, server {me} does not vote.{start}{beside_java}{give_up}"
     )
 }
 

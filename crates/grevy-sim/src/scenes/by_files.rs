@@ -1,9 +1,10 @@
-//! The operator changes the voters in `zoo.cfg`, one at a time, and restarts server after server. Faults come in between.
+//! The operator changes the voters in `zoo.cfg`, and restarts server after server.
 
 use super::turmoil::shake;
 use super::{empty, kill, options, restart, shuffled, step_until};
 use crate::checkers::liveness;
 use crate::ensemble::Ensemble;
+use crate::options::Options;
 use crate::planted::Bug;
 use crate::rot;
 use crate::run::{Outcome, play};
@@ -15,8 +16,8 @@ use std::time::Duration;
 /// Longest time until all serve with the new files.
 const BOUND: Duration = Duration::from_secs(60);
 
-/// Runs the scene with five servers, of which three to five vote.
-pub fn voters_changed_by_files(seed: u64, bug: Option<Bug>) -> Outcome {
+/// Five servers, of which the first three vote.
+fn five_servers(seed: u64, bug: Option<Bug>) -> Options {
     let mut options = options(seed, bug);
     (options.requests, options.clients, options.think) = (u64::MAX, 2, 300_000);
     if let Some(ensemble) = &mut options.ensemble {
@@ -24,7 +25,12 @@ pub fn voters_changed_by_files(seed: u64, bug: Option<Bug>) -> Outcome {
         // Any wait for an `initLimit` of an hour shows.
         ensemble.init_ticks = 18_000;
     }
-    play(options, |world| {
+    options
+}
+
+/// Changes one voter at a time, with faults in between.
+pub fn voters_changed_by_files(seed: u64, bug: Option<Bug>) -> Outcome {
+    play(five_servers(seed, bug), |world| {
         let mut votes = [true, true, true, false, false];
         world.run_for(Duration::from_secs(2));
         for _ in 0..3 {
@@ -36,6 +42,35 @@ pub fn voters_changed_by_files(seed: u64, bug: Option<Bug>) -> Outcome {
                 return;
             }
         }
+        liveness::await_recovery(world, BOUND);
+        world.finish();
+    })
+}
+
+/// Goes from three voters to five, and to any three. Old and new quorums need not overlap.
+pub fn two_voters_changed_at_once(seed: u64, bug: Option<Bug>) -> Outcome {
+    play(five_servers(seed, bug), |world| {
+        world.run_for(Duration::from_secs(2));
+        let mut three = [true; 5];
+        shuffled(world)[..2]
+            .iter()
+            .for_each(|at| three[*at] = false);
+        for votes in [[true; 5], three] {
+            // Checkers cannot count quorums meanwhile. They still compare histories and answers.
+            world.ctx.history.membership = None;
+            for at in shuffled(world) {
+                kill(world, at);
+                world.servers[at].members = Some(Memberships::new(members(&votes)));
+                let down = world.random.between(0, 1000);
+                world.run_for(Duration::from_millis(down));
+                restart(world, at);
+                world.run_for(Duration::from_secs(2));
+            }
+            if !all_serve(world) {
+                return;
+            }
+        }
+        world.ctx.history.membership = Some(members(&three));
         liveness::await_recovery(world, BOUND);
         world.finish();
     })
@@ -74,6 +109,11 @@ fn roll_out(world: &mut World, next: &EnsembleMembers) -> bool {
         restart(world, at);
         shake(world);
     }
+    all_serve(world)
+}
+
+/// Ends all faults. Returns whether all servers serve in time, and nothing is violated.
+fn all_serve(world: &mut World) -> bool {
     world.heal();
     let serves = |it: &Server| it.serves() && it.node().is_some_and(|it| it.peer().part().serves());
     let served = step_until(world, BOUND, |it| it.servers.iter().all(serves));

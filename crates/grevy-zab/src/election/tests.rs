@@ -3,6 +3,7 @@
 mod emptied;
 mod one_by_one;
 mod pasts;
+mod rivals;
 mod withdrawal;
 
 use super::*;

@@ -3,9 +3,9 @@
 //! Votes are passed on, so a quorum would elect such a server again and again. Each elector sees only its own connections. The
 //! candidate therefore withdraws itself, and its electors begin another round. It still votes for better candidates.
 
+use super::rivals::told_quorum;
 use super::vote::{Record, Vote};
 use super::{Election, ElectionOutput, Peer, VoterStatus};
-use crate::membership::EnsembleMembers;
 use crate::past::{Holds, Past};
 use crate::time::Time;
 use core::time::Duration;
@@ -112,6 +112,7 @@ impl Election {
             self.votes.get(&vote.leader).is_some_and(leads)
                 && peer.is_some_and(|it| it.connected == Some(true) && it.leads_alike)
                 && self.electable(vote)
+                && self.rivals.is_empty()
         };
         let won = self.cast.values().find(has_won).copied();
         won.filter(|_| {
@@ -121,12 +122,8 @@ impl Election {
 
     /// Whether each quorum of the sender is one here, too. The sender's `zoo.cfg` may name fewer voters.
     pub(super) fn counts_alike(&self, said: &Notification) -> bool {
-        let told = said
-            .config
-            .as_deref()
-            .and_then(|it| EnsembleMembers::parse(it).ok());
         self.memberships.proposed().is_none()
-            && told.is_some_and(|it| it.quorum == self.memberships.committed().quorum)
+            && told_quorum(said).is_some_and(|it| it == self.memberships.committed().quorum)
     }
 
     /// The server with the longest history among those that have withdrawn.

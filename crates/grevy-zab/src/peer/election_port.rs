@@ -5,6 +5,7 @@ use crate::election::{Vote, answer, is_withdrawal};
 use crate::learner::LearnerKind;
 use crate::output::Output;
 use crate::time::Time;
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
 use grevy_proto::ServerId;
@@ -109,6 +110,14 @@ impl Peer {
     /// Whether this server looks for a leader, but is no candidate, because too few voters reach it.
     pub fn has_withdrawn(&self) -> bool {
         matches!(&self.role, Role::Looking(election) if election.has_withdrawn())
+    }
+
+    /// The voters whose files name other voters, if these could have a second leader. Known only during an election.
+    pub fn rivals(&self) -> BTreeSet<ServerId> {
+        match &self.role {
+            Role::Looking(election) => election.awaited_rivals(),
+            _ => BTreeSet::new(),
+        }
     }
 
     /// The connected servers that have shown themselves as Grevy servers.
