@@ -201,6 +201,49 @@ def test_a_rollback_to_one_server_keeps_it_serving(tmp_path):
 
 
 @needs_root
+@pytest.mark.parametrize("removed_while", ["running", "down"])
+def test_a_removed_pod_that_returns_before_the_ensemble_gets_its_vote(tmp_path, removed_while):
+    """A pod that ran has no line in its own files. A pod that was down still has a vote there."""
+    os.chmod(tmp_path, 0o755)
+    cluster = Cluster(tmp_path, Image.unpack(built("*image-amd64.tar")), "replicaCount=1")
+    home = tmp_path / "zookeeper-2"
+    conf = home / "data/data/conf"
+
+    def stored_voters() -> int | None:
+        name = re.findall(r"dynamicConfigFile=.*/(.*)", (conf / "zoo.cfg").read_text())[0]
+        return None if (conf / "zoo.cfg.dynamic.next").exists() else (conf / name).read_text().count(":participant")
+
+    try:
+        for pod in range(3):
+            cluster.start(pod)
+            cluster.await_ready(pod)
+        wait_until(lambda: stored_voters() == 3 and not any(tmp_path.glob("*/tmp/joining")), "all know that they vote", 60)
+        if removed_while == "down":
+            cluster.kill(2)
+        remove = "GREVY_AUTH=digest:super:$GREVY_PASSWORD grevy reconfig --server localhost:2181 --remove 2,3"
+        ran = cluster.pods[0].container.run("sh", "-c", remove)
+        assert ran.returncode == 0, ran.stderr
+        if removed_while == "running":
+            wait_until(lambda: stored_voters() == 1, "the pod has stored its removal")
+        cluster.kill(*cluster.pods)
+
+        log = home / "log"
+        log.unlink()
+        cluster.start(2)
+        process = cluster.pods[2].process
+        waits = re.compile("waiting for an ensemble|looking for a leader")
+        wait_until(lambda: waits.search(log.read_text()) or process.poll() is not None, "the pod waits or ends", 60)
+        assert process.poll() is None, log.read_text()
+        # With this file, the hook before a stop would remove a pod that may be a voter.
+        assert not (home / "tmp/joining").exists()
+        cluster.start(0)
+        cluster.await_ready(0, 2)
+        wait_until(lambda: cluster.voters() == 2, "both vote", 60, interval=0.5)
+    finally:
+        cluster.end()
+
+
+@needs_root
 def test_an_upgrade_goes_on_without_taking_votes_only_if_no_pod_can_have_one(tmp_path):
     """Otherwise, Helm would delete pods that the quorum needs."""
     os.chmod(tmp_path, 0o755)
