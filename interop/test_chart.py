@@ -243,6 +243,23 @@ def test_a_removed_pod_that_returns_before_the_ensemble_gets_its_vote(tmp_path, 
         cluster.end()
 
 
+def test_a_pod_that_joins_again_during_a_shrink_loses_its_vote_again():
+    """Pods and job may both wait for the ensemble. Here, a stand-in for it lets server 2 return during the first pause."""
+    script = """
+        voters="1 2 3" returning=2
+        grevy() {
+            case $1 in
+                members) printf 'server.%s=host:2888:3888:participant\\n' $voters ;;
+                reconfig) echo "$*"; voters=1 ;;
+            esac
+        }
+        sleep() { voters+=" $returning" returning=; }
+        . "$0" 1
+    """
+    ran = subprocess.run(["bash", "-c", script, CHART.parent / "image/shrink"], stdout=subprocess.PIPE, text=True, check=True)
+    assert ran.stdout.splitlines() == ["reconfig --remove 2,3", "reconfig --remove 2"]
+
+
 @needs_root
 def test_an_upgrade_goes_on_without_taking_votes_only_if_no_pod_can_have_one(tmp_path):
     """Otherwise, Helm would delete pods that the quorum needs."""
