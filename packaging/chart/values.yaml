@@ -149,6 +149,7 @@ affinity: {}
 nodeSelector: {}
 tolerations: []
 topologySpreadConstraints: []
+# With OrderedReady, several servers cannot start again once all pods are gone.
 podManagementPolicy: Parallel
 priorityClassName: ""
 schedulerName: ""
