@@ -4,7 +4,7 @@ use super::LoadError;
 use super::batch::{Batch, Parent, Record};
 use crate::digest;
 use crate::index::PathHasher;
-use crate::prefetch::prefetch_room;
+use crate::prefetch::{prefetch, prefetch_room};
 use crate::tree::{TreeConfig, has_meaning};
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -33,6 +33,9 @@ pub struct BodyDecoder {
 /// The number of znodes is estimated after 1/`SAMPLE` of the body. The estimate is at most `SAMPLE`
 /// times too high, even if the first znodes are the shortest.
 const SAMPLE: u64 = 16;
+
+/// Number of bytes by which the input is asked for ahead.
+const INPUT_AHEAD: usize = 2048;
 
 /// The length of what follows a znode's data, in bytes.
 const FIXED: usize = 68;
@@ -276,6 +279,12 @@ impl BodyDecoder {
     }
 
     fn znode(&mut self, reader: &mut Reader<'_>, batch: &mut Batch) -> Result<(), DecodeError> {
+        // Each length tells where the next one is, and the disk or another processor has written them.
+        reader
+            .rest()
+            .get(INPUT_AHEAD..)
+            .into_iter()
+            .for_each(prefetch);
         let path = reader.buffer()?.ok_or(DecodeError::Null)?;
         // Replaces malformed UTF-8, like the Java decoder. Looking for ASCII takes a fraction of that time.
         let text = (!path.is_ascii()).then(|| String::from_utf8_lossy(path));

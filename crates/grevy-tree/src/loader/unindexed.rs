@@ -5,6 +5,7 @@
 
 use crate::arena::Arena;
 use crate::index::{Index, TABLES, table_of};
+use crate::prefetch::prefetch;
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -32,6 +33,12 @@ impl Unindexed {
     pub(super) fn add(&mut self, hash: u32, id: u32, index: &mut Index, arena: &Arena) {
         let waiting = &mut self.tables[table_of(hash)];
         waiting.push((hash, id));
+        // The processor cannot follow so many lists by itself.
+        waiting
+            .spare_capacity_mut()
+            .first()
+            .into_iter()
+            .for_each(prefetch);
         if waiting.len() == MOST {
             self.settle(table_of(hash), index, arena);
         }
