@@ -581,7 +581,7 @@ fn voters_change_by_files_without_loss_although_disks_are_emptied() {
 #[test]
 fn two_voters_change_by_files_without_a_second_leader() {
     // With 12 and 15, two of the three remaining voters have missed an epoch. With 234, both sides elect at once.
-    let seeds = [12, 15, 19, 20, 234];
+    let seeds = [12, 14, 15, 19, 20, 21, 234];
     passes_and_finds(two_voters_changed_at_once, &seeds, Bug::OverlooksRivals);
 }
 

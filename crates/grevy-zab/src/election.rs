@@ -349,6 +349,7 @@ impl Election {
                 if !votes && self.votes.remove(&from).is_some() && self.is_in_doubt() {
                     self.reconsider();
                 }
+                self.forget_rival(from, said);
                 // That server was told while it ignored votes.
                 if had_leader && self.proposal == told {
                     self.send(from);
@@ -497,7 +498,7 @@ impl Election {
             return;
         }
         let mut supporters = supporters(&self.established, record);
-        let joins_rival = self.may_join_rival(leader, &supporters);
+        let joins_rival = self.may_join_rival(&record.vote, &supporters);
         if self.may_complete(record) {
             supporters.insert(self.candidate.id);
         }

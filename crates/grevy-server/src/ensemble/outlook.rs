@@ -185,8 +185,8 @@ fn dispute(parted: &BTreeSet<ServerId>, unreachable: &[ServerId]) -> String {
 fn other_voters(rivals: &BTreeSet<ServerId>) -> String {
     let rivals = names(rivals);
     format!(
-        "the zoo.cfg of {rivals} names other voters, which may have a leader and newer writes. Restart {rivals} \
-         with the same server lines as here. To give up those writes instead, stop all servers, and start only those with these lines"
+        "the zoo.cfg of {rivals} names other voters, which may have a leader and newer writes. Stop any removed servers. \
+         Then restart the others whose server lines are outdated. If {rivals} cannot come back, restart this server, which gives up those writes"
     )
 }
 

@@ -58,13 +58,25 @@ pub fn two_voters_changed_at_once(seed: u64, bug: Option<Bug>) -> Outcome {
         for votes in [[true; 5], three] {
             // Checkers cannot count quorums meanwhile. They still compare histories and answers.
             world.ctx.history.membership = None;
+            world.clients.iter_mut().for_each(|it| it.quiet = false);
+            // A quick restart falls into the election that it has caused. Both sides may then wait for the next restart.
+            let is_quick = seed.is_multiple_of(7);
+            let mut must_serve = !is_quick;
             for at in shuffled(world) {
                 kill(world, at);
                 world.servers[at].members = Some(Memberships::new(members(&votes)));
-                let down = world.random.between(0, 1000);
+                let down = world.random.between(0, 1000) / if is_quick { 50 } else { 1 };
                 world.run_for(Duration::from_millis(down));
                 restart(world, at);
                 world.run_for(Duration::from_secs(2));
+                // Without a removed server, the old voters may have no quorum, but newer writes than the others.
+                must_serve &= votes[at];
+                if must_serve
+                    && step_until(world, BOUND, |it| it.servers.iter().any(serves)).is_none()
+                {
+                    let what = "the old and the new voters wait for each other";
+                    return world.ctx.history.violate("L1", what.to_owned());
+                }
             }
             if !all_serve(world) {
                 return;
@@ -115,11 +127,14 @@ fn roll_out(world: &mut World, next: &EnsembleMembers) -> bool {
 /// Ends all faults. Returns whether all servers serve in time, and nothing is violated.
 fn all_serve(world: &mut World) -> bool {
     world.heal();
-    let serves = |it: &Server| it.serves() && it.node().is_some_and(|it| it.peer().part().serves());
     let served = step_until(world, BOUND, |it| it.servers.iter().all(serves));
     if served.is_none() {
         let what = format!("not all servers serve {BOUND:?} after a change of their files");
         world.ctx.history.violate("L1", what);
     }
     world.ctx.history.violations.is_empty()
+}
+
+fn serves(server: &Server) -> bool {
+    server.serves() && server.node().is_some_and(|it| it.peer().part().serves())
 }

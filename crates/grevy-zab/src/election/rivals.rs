@@ -3,12 +3,12 @@
 //! A quorum of three voters and one of five may have no server in common. Both would have a leader, and one side's writes would
 //! be lost. Electors must therefore overlap each quorum of such a *rival*. Then the rival cannot go on, and they have all its writes.
 
-use super::Election;
+use super::{Election, Vote};
 use crate::membership::{EnsembleMembers, Quorum};
 use crate::past::differ;
 use alloc::collections::BTreeSet;
-use grevy_proto::ServerId;
 use grevy_proto::election::{Notification, PeerState};
+use grevy_proto::{ServerId, Zxid};
 
 /// Returns the voters by which the sender counts.
 pub(super) fn told_quorum(said: &Notification) -> Option<Quorum> {
@@ -18,7 +18,7 @@ pub(super) fn told_quorum(said: &Notification) -> Option<Quorum> {
 
 impl Election {
     /// Notes a voter that counts differently, and has a leader or a candidate that cannot be elected here.
-    /// The note stays for the whole election, because that voter may be the only one with some writes when it restarts.
+    /// The note stays while that voter is down, because no other one may have its writes.
     pub(super) fn hear_of_rival(&mut self, from: ServerId, said: &Notification) {
         // With `reconfig`, the newest configuration wins.
         if self.config.reconfig {
@@ -32,6 +32,14 @@ impl Election {
         self.peers.entry(from).or_default().may_become_rival = may_agree && other.is_some();
         if let Some(quorum) = other.filter(|it| !may_agree && it.voters().contains(&said.leader)) {
             self.rivals.insert(from, quorum);
+        }
+    }
+
+    /// Forgets a rival that takes part here again, once this server's vote is for at least as much as the rival's.
+    pub(super) fn forget_rival(&mut self, from: ServerId, said: &Notification) {
+        let is_covered = (said.epoch, said.zxid) <= (self.proposal.epoch, self.proposal.zxid);
+        if is_covered && self.memberships.is_voter(said.leader) && said.zxid >= Zxid::ZERO {
+            self.rivals.remove(&from);
         }
     }
 
@@ -61,10 +69,14 @@ impl Election {
         }
     }
 
-    /// Whether `leader` is a rival with a quorum of its own `followers`, and counts this server as a voter.
-    pub(super) fn may_join_rival(&self, leader: ServerId, followers: &BTreeSet<ServerId>) -> bool {
-        self.rivals.get(&leader).is_some_and(|quorum| {
-            quorum.voters().contains(&self.candidate.id)
+    /// Whether the leader of `vote` is a rival with a quorum of its own `followers`, and this server has last followed the same voters.
+    /// Other voters may have acknowledged writes that the rival lacks.
+    pub(super) fn may_join_rival(&self, vote: &Vote, followers: &BTreeSet<ServerId>) -> bool {
+        let earlier = self.past.as_ref().and_then(|it| it.origin.voters.as_ref());
+        let both = self.rivals.get(&vote.leader).zip(earlier);
+        both.is_some_and(|(quorum, earlier)| {
+            quorum.voters() == earlier.servers()
+                && self.candidate.epoch <= vote.epoch
                 && quorum.is_quorum(|it| followers.contains(&it))
         })
     }

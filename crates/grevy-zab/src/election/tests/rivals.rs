@@ -1,6 +1,7 @@
 //! Voters whose files name other voters.
 
 use super::*;
+use crate::past::Holds;
 use PeerState::{Following, Leading, Looking};
 
 /// Returns server 1 of so many `voters`, without `reconfig`.
@@ -58,10 +59,38 @@ fn a_leader_that_has_overlooked_a_rival_gets_no_quorum() {
 }
 
 #[test]
-fn a_server_with_more_voters_joins_the_leader_of_the_earlier_ones() {
-    let mut election = by_files(5);
-    tell(&mut election, 3, 3, Leading, "2.5.3@7");
-    assert!(!election.over);
-    tell(&mut election, 2, 3, Following, "2.5.3@7");
-    assert!(election.over && election.proposal().leader == ServerId(3));
+fn a_rival_that_votes_again_is_forgotten_unless_it_may_have_more() {
+    // A vote of an earlier round is not taken up.
+    for (vote, elects) in [("1.4.3@1", true), ("1.9.3@0", false)] {
+        let mut election = by_files(3);
+        tell(&mut election, 3, 5, Following, "1.5.4@1");
+        tell(&mut election, 3, 5, Looking, vote);
+        tell(&mut election, 2, 3, Looking, "1.5.2@1");
+        election.handle_timeout(at(300));
+        assert_eq!(election.over, elects, "{vote}");
+    }
+}
+
+#[test]
+fn a_rival_is_joined_only_by_servers_that_had_its_voters() {
+    for (origin, vote, joins) in [
+        ("7 1:2:3/2", "2.4.3@7", true),
+        ("7 1:2:3/2", "0.9.3@7", false),
+        ("7 1:2:3:4:5/3", "2.5.3@7", false),
+    ] {
+        let mut election = by_files(5);
+        let (holds, origin) = (Holds::Data, origin.parse().unwrap());
+        election.know(
+            Past {
+                holds,
+                origin,
+                ..Past::default()
+            },
+            [],
+        );
+        tell(&mut election, 3, 3, Leading, vote);
+        assert!(!election.over);
+        tell(&mut election, 2, 3, Following, vote);
+        assert_eq!(election.over, joins, "{vote}");
+    }
 }
