@@ -510,8 +510,7 @@ impl Node {
                 access.apart(|| ());
             }
         };
-        // A new access control list leaves no trace by which others could tell the change.
-        let may_pause = !matches!(txn, Txn::Multi(parts) if parts.iter().any(|part| matches!(part, Txn::SetAcl(_))));
+        let may_pause = progress.may_pause();
         let is_long = may_pause && changes.max(len(txn)) > SLICE;
         let long_record = match (is_long, committed.origin) {
             (true, Some((_, op @ OpCode::Multi))) => access.apart(|| {

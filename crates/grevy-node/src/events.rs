@@ -86,7 +86,7 @@ impl Events {
         noted: &mut Noted,
     ) -> usize {
         let (before, examined) = (table.count(), table.examined());
-        table.trigger_together(change.kind, change.path, &mut |watchers, kind, path| {
+        table.trigger_each(change.kind, change.path, &mut |watchers, kind, path| {
             noted.watched(kind, watchers.len());
             let acl = match kind {
                 EventType::NodeChildrenChanged => change.parent_acl,
@@ -105,14 +105,10 @@ impl Events {
     }
 
     /// Returns the last run if it takes an event for these watchers, and otherwise a new one.
-    fn run_for(&mut self, watchers: Vec<WatcherId>, acl: Option<&Arc<AccessList>>) -> &mut Run {
-        if !self
-            .runs
-            .last()
-            .is_some_and(|run| run.takes(&watchers, acl))
-        {
+    fn run_for(&mut self, watchers: &[WatcherId], acl: Option<&Arc<AccessList>>) -> &mut Run {
+        if !self.runs.last().is_some_and(|run| run.takes(watchers, acl)) {
             self.runs.push(Run {
-                watchers,
+                watchers: watchers.to_vec(),
                 acl: acl.cloned(),
                 frames: Vec::new(),
                 count: 0,

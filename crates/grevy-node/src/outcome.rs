@@ -95,7 +95,10 @@ fn refusal(txn: &Txn<'_>) -> Option<(i32, Option<usize>)> {
 pub(crate) fn is_moved(txn: &Txn<'_>) -> bool {
     match txn {
         Txn::Error(code) => *code == ErrorCode::SessionMoved.wire(),
-        Txn::Multi(parts) => parts.iter().any(is_moved),
+        // All parts behind a failed one are errors, too.
+        Txn::Multi(parts) => {
+            matches!(parts.last(), Some(Txn::Error(_))) && parts.iter().any(is_moved)
+        }
         _ => false,
     }
 }

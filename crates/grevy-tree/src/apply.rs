@@ -63,6 +63,15 @@ pub struct Progress {
     lacked_one: bool,
     /// The [number](Znode::number) from which on the session's other znodes are yet to be deleted.
     next_other: u32,
+    sets_acl: bool,
+}
+
+impl Progress {
+    /// Whether others may read the tree before [`Tree::finish`]. A new access control list in a multi leaves no trace
+    /// by which they could tell the change.
+    pub fn may_pause(&self) -> bool {
+        !self.sets_acl
+    }
 }
 
 impl Tree {
@@ -201,10 +210,15 @@ impl Tree {
     ) -> Option<Applied> {
         let results = &mut progress.results;
         if results.is_empty() {
-            if parts.iter().any(|part| matches!(part, Txn::Error(_))) {
+            let mut has_failed = false;
+            for part in parts {
+                has_failed |= matches!(part, Txn::Error(_));
+                progress.sets_acl |= matches!(part, Txn::SetAcl(_));
+            }
+            if has_failed {
                 return Some(Applied::Multi(failed(parts)));
             }
-            if parts.iter().any(|part| matches!(part, Txn::SetAcl(_))) {
+            if progress.sets_acl {
                 most = usize::MAX;
                 is_full = &|| false;
             }
@@ -333,12 +347,18 @@ impl Tree {
     /// clients that reconnect would miss the deletion (ZOOKEEPER-3125).
     fn delete(&mut self, path: &str, zxid: Zxid, changes: Changes<'_>) -> Result<(), ErrorCode> {
         let parent_path = parent_of(path)?;
-        let parent = self.find_at(parent_path, zxid).ok_or(ErrorCode::NoNode)?;
+        let found = self.find_at(path, zxid);
+        let parent = match found {
+            Some(id) => Some(self.arena.node(id).parent),
+            None => self.find(parent_path),
+        };
+        let parent = parent.filter(|&id| self.arena.node(id).czxid <= zxid);
+        let parent = parent.ok_or(ErrorCode::NoNode)?;
         if zxid > self.arena.node(parent).stat().pzxid {
             self.preserve(parent);
             self.update_stat(parent, parent_path, |stat| stat.pzxid = zxid);
         }
-        let id = self.find_at(path, zxid).ok_or(ErrorCode::NoNode)?;
+        let id = found.ok_or(ErrorCode::NoNode)?;
         if self.arena.node(id).children().is_empty() {
             self.delete_leaf(id, path, parent, changes);
             return Ok(());

@@ -26,24 +26,29 @@ pub(crate) fn append_metadata(text: &mut Vec<u8>, stat: &[u8; META]) {
     text.extend_from_slice(&meta);
 }
 
+/// The metadata in the order of the checksum, each number with its length in bytes.
+#[inline]
+fn fields(stat: &StatPersisted) -> [(i64, usize); 9] {
+    [
+        (stat.czxid.0, 8),
+        (stat.mzxid.0, 8),
+        (stat.pzxid.0, 8),
+        (stat.ctime, 8),
+        (stat.mtime, 8),
+        (stat.version.into(), 4),
+        (stat.cversion.into(), 4),
+        (stat.aversion.into(), 4),
+        (stat.ephemeral_owner, 8),
+    ]
+}
+
 #[inline]
 fn encoded(stat: &StatPersisted) -> [u8; META] {
-    let mut meta = [0; META];
-    let longs = [
-        stat.czxid.0,
-        stat.mzxid.0,
-        stat.pzxid.0,
-        stat.ctime,
-        stat.mtime,
-    ];
-    for (bytes, long) in meta.chunks_exact_mut(8).zip(longs) {
-        bytes.copy_from_slice(&long.to_be_bytes());
+    let (mut meta, mut at) = ([0; META], 0);
+    for (number, len) in fields(stat) {
+        meta[at..at + len].copy_from_slice(&number.to_be_bytes()[8 - len..]);
+        at += len;
     }
-    let ints = [stat.version, stat.cversion, stat.aversion];
-    for (bytes, int) in meta[40..52].chunks_exact_mut(4).zip(ints) {
-        bytes.copy_from_slice(&int.to_be_bytes());
-    }
-    meta[52..].copy_from_slice(&stat.ephemeral_owner.to_be_bytes());
     meta
 }
 
@@ -80,15 +85,15 @@ pub(crate) fn counts(path: impl AsRef<[u8]>) -> bool {
 /// A changed bit flips the same bits of a CRC in any text, by its distance from the end.
 /// Only valid for znodes that are part of the digest.
 pub(crate) fn metadata_change(before: &StatPersisted, after: &StatPersisted) -> u32 {
-    let (before, after) = (encoded(before), encoded(after));
-    let words = before.as_chunks().0.iter().zip(after.as_chunks().0);
-    let mut change = 0;
-    for ((before, after), flips) in words.zip(FLIPS.as_chunks::<32>().0) {
-        let mut bits = u32::from_le_bytes(*before) ^ u32::from_le_bytes(*after);
+    let (mut change, mut flips) = (0, &FLIPS[..]);
+    for ((before, len), (after, _)) in fields(before).into_iter().zip(fields(after)) {
+        // The first byte of the field becomes the lowest one.
+        let mut bits = ((before ^ after).cast_unsigned() << (64 - 8 * len)).swap_bytes();
         while bits != 0 {
             change ^= flips[bits.trailing_zeros() as usize];
             bits &= bits - 1;
         }
+        flips = &flips[8 * len..];
     }
     change
 }

@@ -130,6 +130,8 @@ pub struct WatchTable {
     leaving: usize,
     /// The number of entries that changes have looked at.
     examined: usize,
+    /// Memory for the watchers of an event; empty between two changes.
+    hearers: Vec<WatcherId>,
 }
 
 impl WatchTable {
@@ -147,6 +149,7 @@ impl WatchTable {
             entries: 0,
             leaving: 0,
             examined: 0,
+            hearers: Vec::new(),
         }
     }
 
@@ -231,9 +234,9 @@ impl WatchTable {
         path: &str,
         emit: &mut dyn FnMut(WatcherId, EventType, &str),
     ) {
-        self.trigger_together(kind, path, &mut |watchers, event, path| {
+        self.trigger_each(kind, path, &mut |watchers, event, path| {
             for watcher in watchers {
-                emit(watcher, event, path);
+                emit(*watcher, event, path);
             }
         });
     }
@@ -245,6 +248,18 @@ impl WatchTable {
         path: &str,
         emit: &mut dyn FnMut(Vec<WatcherId>, EventType, &str),
     ) {
+        self.trigger_each(kind, path, &mut |watchers, event, path| {
+            emit(watchers.to_vec(), event, path);
+        });
+    }
+
+    /// Like [`WatchTable::trigger_together`], without new memory for each event.
+    pub fn trigger_each(
+        &mut self,
+        kind: ChangeKind,
+        path: &str,
+        emit: &mut dyn FnMut(&[WatcherId], EventType, &str),
+    ) {
         if self.watchers.is_empty() {
             return;
         }
@@ -253,7 +268,7 @@ impl WatchTable {
             ChangeKind::DataChanged => (EventType::NodeDataChanged, IN_DATA_TABLE),
             ChangeKind::Deleted => (EventType::NodeDeleted, IN_DATA_TABLE | IN_CHILD_TABLE),
         };
-        let mut hearers = Vec::new();
+        let mut hearers = core::mem::take(&mut self.hearers);
         let mut lists = 0;
         for id in self.paths.recursive_above(path) {
             let examined = self.paths.watches(id).append(RECURSIVE, &mut hearers);
@@ -267,16 +282,18 @@ impl WatchTable {
             hearers = merge(&hearers);
         }
         if !hearers.is_empty() {
-            emit(hearers, event, path);
+            emit(&hearers, event, path);
         }
-        let mut hearers = Vec::new();
+        hearers.clear();
         if kind != ChangeKind::DataChanged
             && let Some(parent) = parent(path)
             && let Some(id) = self.paths.find(parent)
             && self.fire(id, IN_CHILD_TABLE, &mut hearers)
         {
-            emit(hearers, EventType::NodeChildrenChanged, parent);
+            emit(&hearers, EventType::NodeChildrenChanged, parent);
         }
+        hearers.clear();
+        self.hearers = hearers;
     }
 
     /// Adds the path's watchers with a mode in `wanted` to `hearers`, and removes those of the
