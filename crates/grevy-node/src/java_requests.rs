@@ -204,7 +204,7 @@ impl Node {
             let asker = Asker::Learner { has_session: false };
             self.decide(now, tree, asker, &Request::from(*waiting.request));
         } else {
-            self.handle_request(now, tree, link, *waiting.request);
+            self.handle_request(now, tree, link, &Request::from(*waiting.request), None);
         }
         if self.queued > before
             && let Some(line) = self.java_requests.0.get_mut(&link)

@@ -25,6 +25,7 @@ mod apply;
 mod cut_off;
 mod digest_check;
 pub mod digest_log;
+mod drafts;
 mod due;
 mod events;
 mod exclusive;

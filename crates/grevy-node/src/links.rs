@@ -14,9 +14,10 @@ use crate::time::Now;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use grevy_proto::election::Notification;
-use grevy_proto::quorum::{Forwarded, Packet, UNASKED};
+use grevy_proto::quorum::{Packet, UNASKED};
 use grevy_proto::{OpCode, ServerId, SessionId};
 use grevy_tree::Tree;
+use grevy_tree::prepare::Draft;
 use grevy_zab::{LinkId, Part, StillNeeded};
 
 // The election port.
@@ -138,16 +139,16 @@ impl Node {
         if self.failure.is_some() {
             return;
         }
+        self.release_before(now, tree, link, &packet);
         let from_leader = self.peer.leader_link() == Some(link);
-        // A stopping leader accepts nothing from learners: they ask the next one again.
-        let from_learner = self.peer.serves_learner(link) && !self.is_stopping();
+        let from_learner = self.takes_requests_from(link);
         match packet {
             Packet::Request(request) => {
                 self.peer.heard(now.time, link);
                 if from_learner && self.peer.serves_java(link) {
                     self.java_request(now, tree, link, request);
                 } else if from_learner {
-                    self.handle_request(now, tree, link, *request);
+                    self.hold_or_handle(now, tree, link, Request::from(*request));
                 } else if self.relays_for(link) {
                     self.relay_request(now, link, request);
                 }
@@ -229,6 +230,11 @@ impl Node {
         self.follow_up(now);
     }
 
+    /// Whether a learner of this leader is at the link. A stopping leader accepts nothing: learners ask the next one again.
+    pub(crate) fn takes_requests_from(&self, link: LinkId) -> bool {
+        self.peer.serves_learner(link) && !self.is_stopping()
+    }
+
     /// Whether this server leads an ensemble, or is connected to a leader that is no Java server.
     pub(crate) fn has_grevy_leader(&self) -> bool {
         match *self.peer.part() {
@@ -258,22 +264,22 @@ impl Node {
         now: Now,
         tree: &Tree,
         link: LinkId,
-        request: Forwarded,
+        request: &Request<'_>,
+        draft: Option<&mut Draft>,
     ) {
-        let request = Request::from(request);
         let learner = self.learner(link);
         if request.op == OpCode::Sync {
-            self.routes.note_sync(&request, learner);
+            self.routes.note_sync(request, learner);
             return self.peer.sync(Some(link));
         }
         // A Java master would wait for ever for the transaction of a dropped request.
-        if self.is_on_old_route(&request, learner) {
-            return self.decide(now, tree, Asker::Learner { has_session: false }, &request);
+        if self.is_on_old_route(request, learner) {
+            return self.decide(now, tree, Asker::Learner { has_session: false }, request);
         }
         let owner = Owner::Learner(learner);
         let is_new = request.op == OpCode::CreateSession;
         let has_session = is_new || self.clock.admit(request.session, owner);
-        self.decide(now, tree, Asker::Learner { has_session }, &request);
+        self.decide_by(now, tree, Asker::Learner { has_session }, request, draft);
         if is_new {
             self.reports.entry(link).or_insert(now.time);
             self.clock.expect_reports(request.session, link);

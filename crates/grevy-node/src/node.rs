@@ -14,14 +14,15 @@
 //!
 //! A standalone server is an ensemble of one, through the same code.
 //!
-//! The files: `writes` decides, `apply` applies, `sessions` opens sessions, `expiry` ends them, `links` handles
-//! messages between servers, `forwarding` keeps the requests of a learner's clients, `due` answers
+//! The files: `writes` decides, `drafts` does so ahead, `apply` applies, `sessions` opens sessions, `expiry` ends them,
+//! `links` handles messages between servers, `forwarding` keeps the requests of a learner's clients, `due` answers
 //! those without a transaction, and `service` follows the server's role.
 
 use crate::config::NodeConfig;
 use crate::connection::ClientId;
 use crate::cut_off::Silence;
 use crate::digest_log::DigestLog;
+use crate::drafts::Drafts;
 use crate::effort;
 use crate::events::Pool;
 use crate::expiry::Expiry;
@@ -133,6 +134,7 @@ pub struct Node {
     /// The time until which clients wait for a leader.
     pub(crate) held_until: Time,
     pub(crate) pending: Pending,
+    pub(crate) drafts: Drafts,
     pub(crate) queue: VecDeque<Queued>,
     /// The newest transaction that is or was in the queue.
     pub(crate) queued: Zxid,
@@ -299,6 +301,7 @@ impl Node {
             starting: false,
             held_until: now.time + config.tick * PATIENCE,
             pending: Pending::default(),
+            drafts: Drafts::default(),
             queue: VecDeque::new(),
             queued: tree.last_zxid(),
             applied: tree.last_zxid(),
@@ -431,7 +434,7 @@ impl Node {
             Queued::Txn { entry, .. } => effort::of_long_entry(entry),
             _ => 0,
         });
-        decided.sum::<usize>() + self.forwarding.long_writes()
+        decided.sum::<usize>() + self.forwarding.long_writes() + self.drafts.held_effort()
     }
 
     /// The [effort] for ends of large sessions whose records list no paths: forwarded requests, and transactions

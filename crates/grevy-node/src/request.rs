@@ -82,6 +82,16 @@ pub(crate) enum Asker {
     Node,
 }
 
+impl Asker {
+    /// The connection of this server that waits for the transaction of `op`, with that operation.
+    pub(crate) fn origin(self, op: OpCode) -> Option<(ClientId, OpCode)> {
+        match self {
+            Self::Client(client) => Some((client, op)),
+            Self::Learner { .. } | Self::Node => None,
+        }
+    }
+}
+
 impl Request<'_> {
     /// Creates a request that no client has sent in this form.
     pub(crate) fn own(session: SessionId, op: OpCode, record: Vec<u8>) -> Self {

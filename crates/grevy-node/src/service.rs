@@ -60,6 +60,7 @@ impl Node {
         self.revalidations.forget_links();
         self.routes.forget_announced();
         self.turns = Turns::default();
+        self.forget_held();
         self.java_requests = JavaRequests::default();
         self.plain_leader = PlainLeader::Unasked;
         self.pace = Pace::default();

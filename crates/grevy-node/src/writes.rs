@@ -17,7 +17,7 @@ use grevy_proto::request::{PathOnly, Reconfig};
 use grevy_proto::txn::{Txn, TxnDigest, TxnHeader, encode_entry};
 use grevy_proto::{Decode, Epoch, ErrorCode, OpCode, Reader, SessionId, Zxid};
 use grevy_tree::Tree;
-use grevy_tree::prepare::{Context, check_readable};
+use grevy_tree::prepare::{Context, Draft, check_readable};
 use grevy_zab::{EnsembleMembers, MembershipError, Peer};
 
 /// Largest encoding buffer to keep for reuse, in bytes. New memory takes longer than the encoding.
@@ -44,6 +44,18 @@ impl Node {
 
     /// Submits a client's request: a write, or something that must wait for writes.
     pub fn submit(&mut self, now: Now, tree: &Tree, client: ClientId, request: Request<'_>) {
+        self.submit_with(now, tree, client, request, None);
+    }
+
+    /// Submits a request, which may have a draft.
+    pub(crate) fn submit_with(
+        &mut self,
+        now: Now,
+        tree: &Tree,
+        client: ClientId,
+        request: Request<'_>,
+        draft: Option<&mut Draft>,
+    ) {
         let session = request.session;
         if self.service == Service::ReadOnly {
             return self.submit_read_only(client, session, request.op);
@@ -68,7 +80,7 @@ impl Node {
             return self.refuse(client, request, code);
         }
         match self.decides_writes() {
-            true => self.submit_here(now, tree, client, &request),
+            true => self.submit_here(now, tree, client, &request, draft),
             false => {
                 self.crowd_by_request(now.time, tree, &request);
                 self.forward(tree, client, request);
@@ -103,7 +115,14 @@ impl Node {
         }
     }
 
-    fn submit_here(&mut self, now: Now, tree: &Tree, client: ClientId, request: &Request<'_>) {
+    fn submit_here(
+        &mut self,
+        now: Now,
+        tree: &Tree,
+        client: ClientId,
+        request: &Request<'_>,
+        draft: Option<&mut Draft>,
+    ) {
         match request.op {
             OpCode::Sync => match PathOnly::decode(&mut Reader::new(&request.record)) {
                 Ok(request) => self.sync(client, request.path.into()),
@@ -112,7 +131,7 @@ impl Node {
                     code: ErrorCode::MarshallingError,
                 }),
             },
-            _ => self.decide(now, tree, Asker::Client(client), request),
+            _ => self.decide_by(now, tree, Asker::Client(client), request, draft),
         }
     }
 
@@ -261,10 +280,7 @@ impl Node {
             _ => pending.prepare(tree, &request.write(), &context),
         };
         let header = prepared.as_ref().ok().map(|p| context.header(&p.txn));
-        let origin = match asker {
-            Asker::Client(client) => Some((client, request.op)),
-            Asker::Learner { .. } | Asker::Node => None,
-        };
+        let origin = asker.origin(request.op);
         match (prepared, header) {
             (Ok(prepared), _) if needs_later_epoch(peer, &prepared.txn, zxid) => {
                 let why = "the configuration files are newer than the data, so a change needs a later epoch";
@@ -320,13 +336,19 @@ impl Node {
         digest: Option<TxnDigest>,
         origin: Option<(ClientId, OpCode)>,
     ) {
-        let mut buffer = core::mem::take(&mut self.encoded);
-        encode_entry(&header, txn, digest, &mut buffer);
-        let entry: Arc<[u8]> = buffer.as_slice().into();
-        self.keep_buffer(buffer);
+        let entry = self.entry_of(|out| encode_entry(&header, txn, digest, out));
         // A configuration in it is readable: this server has just written it.
         let configuration = configuration(txn).unwrap_or_default().map(Arc::new);
         self.propose_entry(now, header, entry, configuration, origin);
+    }
+
+    /// Returns the entry that `encode` writes.
+    pub(crate) fn entry_of(&mut self, encode: impl FnOnce(&mut Vec<u8>)) -> Arc<[u8]> {
+        let mut buffer = core::mem::take(&mut self.encoded);
+        encode(&mut buffer);
+        let entry = buffer.as_slice().into();
+        self.keep_buffer(buffer);
+        entry
     }
 
     /// Takes the encoding buffer back, for the next transaction or long reply.

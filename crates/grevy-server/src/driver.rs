@@ -7,6 +7,7 @@
 pub mod alarm;
 mod call;
 mod clients;
+mod drafts;
 mod events;
 mod lag_limits;
 mod last_commit;
@@ -114,7 +115,7 @@ impl Driver {
     pub fn new(
         metrics: Arc<ServerMetrics>,
         load: Arc<Load>,
-        node: Node,
+        mut node: Node,
         node_config: NodeConfig,
         clock: Clock,
         tree: Tree,
@@ -125,6 +126,7 @@ impl Driver {
         if node.peer().is_member() {
             metrics.looking.add(1);
         }
+        node.hold_for_drafts(drafts::LEAST);
         let pulse = Pulse::default();
         let ensemble = EnsembleWatch::new(clock.time()).with_pulse(pulse.clone(), node_config.tick);
         let watches = WatchTable::new(tree.config().hash_seed);

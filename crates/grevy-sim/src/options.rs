@@ -68,6 +68,8 @@ pub struct Options {
     pub tells_missed_events: bool,
     /// Whether half of the clients speak the dialect of ClickHouse Keeper.
     pub speaks_keeper: bool,
+    /// Longest time for each step of a draft, in µs; 0 for no drafts.
+    pub draft_time: u64,
     /// The planted bug that the checkers must find.
     pub bug: Option<Bug>,
     /// Whether to print the trace.
@@ -138,6 +140,7 @@ impl Options {
         let is_known = drawn.ensemble.as_ref().is_none_or(is_simple);
         Self {
             speaks_keeper: is_known && Random::new(seed ^ 0xd1a1ec7).one_in(3),
+            draft_time: *Random::new(seed ^ 0xd4af7).pick(&[0, 0, 0, 1_000, 10_000]),
             ..drawn
         }
     }
@@ -244,6 +247,7 @@ impl Options {
             ]),
             tells_missed_events: Random::new(seed ^ 0x3155ed).one_in(3),
             speaks_keeper: false,
+            draft_time: 0,
             bug: None,
             print: false,
         }

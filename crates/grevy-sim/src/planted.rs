@@ -114,6 +114,8 @@ pub enum Bug {
     KeepsStranded,
     /// Does not tell servers which voters the files of another one name.
     OverlooksRivals,
+    /// Adopts a draft although other writes have changed its znodes.
+    TrustsOldDrafts,
 }
 
 impl Bug {
@@ -172,6 +174,7 @@ impl Bug {
         Self::ForgetsAges,
         Self::ForgetsDeparture,
         Self::KeepsStranded,
+        Self::TrustsOldDrafts,
     ];
 
     /// Returns the name for the command line.

@@ -11,6 +11,7 @@
 
 mod between;
 mod connections;
+mod drafts;
 mod fate;
 mod log_thread;
 mod looking_back;
@@ -58,7 +59,7 @@ use receive::Received;
 use snapshots::SnapshotThread;
 use starved::ClientAccess;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 /// A machine with its disk and clocks, on which one process runs at a time.
@@ -133,6 +134,8 @@ struct Run {
     leaderless: Option<Time>,
     /// Latest time at which the process ends after an orderly stop.
     ends: Option<Time>,
+    /// Requests of learners whose drafts are under way.
+    held: VecDeque<drafts::Held>,
     /// A restore that is being prepared.
     restoring: Option<restoring::Restoring>,
 }
@@ -144,6 +147,8 @@ pub enum Task {
     Socket(LinkId),
     /// Hands a connection's requests to the node.
     Submit(ClientId),
+    /// Takes the next step with the draft for a learner's request.
+    Draft,
     /// Ends a closing connection that has lingered long enough.
     Linger(LinkId),
     /// Lets the log's thread look at its queue.
@@ -359,6 +364,7 @@ impl Server {
         match task {
             Task::Socket(link) => self.serve(ctx, link),
             Task::Submit(client) => self.submit(ctx, client),
+            Task::Draft => self.advance_held(ctx),
             Task::Linger(link) => self.linger(ctx, link),
             Task::LogWake => self.log_wake(ctx),
             Task::LogDone => self.log_done(ctx),

@@ -250,6 +250,19 @@ fn removals_beyond_their_limits_are_found() {
 }
 
 #[test]
+fn outdated_drafts_are_found() {
+    let drafting = |seed| Options {
+        draft_time: 10_000,
+        ..Options::alone(seed)
+    };
+    check(
+        Bug::TrustsOldDrafts,
+        drafting,
+        &["P6", "P9", "P10", "P29", "S5"],
+    );
+}
+
+#[test]
 fn every_bug_of_an_ensemble_is_found() {
     for (bug, properties) in ENSEMBLES {
         let draw = match bug {
@@ -294,6 +307,7 @@ fn every_bug_of_an_ensemble_is_found() {
         &Bug::ForgetsAges,
         &Bug::ForgetsDeparture,
         &Bug::KeepsStranded,
+        &Bug::TrustsOldDrafts,
     ];
     assert_eq!(missing, elsewhere);
 }

@@ -70,6 +70,25 @@ fn ensembles_hold() {
     );
 }
 
+#[test]
+fn drafted_writes_hold() {
+    let draw = |seed| Options {
+        draft_time: 10_000,
+        ..Options::draw(seed)
+    };
+    let total = worlds_hold(draw, 8);
+    assert_done(
+        &total,
+        &[
+            "drafts adopted",
+            "drafts void",
+            "drafts for learners adopted",
+            "drafts for learners void",
+        ],
+        &[],
+    );
+}
+
 /// Runs ensembles with local sessions, and with observers behind followers.
 #[test]
 fn upgraded_sessions_and_relayed_histories_hold() {

@@ -19,7 +19,12 @@ impl Requests for Driver {
         self.pass_on(Message::Submit(now, client, requests))
     }
 
-    fn submit_patiently(&self, now: Now, client: ClientId, requests: Vec<Request<'_>>) {
+    fn submit_patiently(&self, now: Now, client: ClientId, mut requests: Vec<Request<'_>>) {
+        if let [request] = &requests[..]
+            && let Some(draft) = self.draft(client, request)
+        {
+            return self.submit_drafted(client, requests.remove(0), draft);
+        }
         let message = Message::Submit(now, client, requests);
         self.with_node(|node, clients| message.pass_on(self, node, clients));
     }

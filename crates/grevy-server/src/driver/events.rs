@@ -56,6 +56,9 @@ impl Events for Driver {
             }
             let (tree, _long) = self.tree.read_long();
             node.link_packets(now, &tree, clients, link, packets);
+            if let Some(held) = node.take_held() {
+                self.long_requests.push_held(held);
+            }
         });
     }
 

@@ -8,6 +8,7 @@
 //! A long read keeps writes from being applied. No other one then begins for a moment, until these writes are through.
 
 use super::Driver;
+use super::drafts::Held;
 use crate::clients::fair_line::FairLine;
 use grevy_node::Node;
 use grevy_proto::Zxid;
@@ -62,6 +63,8 @@ struct Queue {
     reads: FairLine<Work>,
     /// Each with the time when it came, and its size.
     writes: FairLine<(Instant, usize, Work)>,
+    /// The draft for a learner's request. It goes first, because that request has its turn already.
+    held: Option<Held>,
     /// Whether a write came last, so that a read comes next.
     has_written: bool,
     /// Number of threads that rest after a read.
@@ -70,6 +73,10 @@ struct Queue {
 }
 
 impl Queue {
+    fn is_empty(&self) -> bool {
+        self.reads.is_empty() && self.writes.is_empty() && self.held.is_none()
+    }
+
     /// Whether a read may begin. During any rest, that read would keep the writes waiting instead.
     fn may_read(&self) -> bool {
         !self.reads.is_empty() && self.resting == 0
@@ -120,6 +127,12 @@ impl LongRequests {
         drop(queue);
         self.0.changed.notify_all();
     }
+
+    /// Adds the draft for a learner's request. The node holds one request at most, so an earlier draft is of no use.
+    pub(super) fn push_held(&self, held: Held) {
+        self.0.queue.lock().held = Some(held);
+        self.0.changed.notify_all();
+    }
 }
 
 impl Drop for LongRequests {
@@ -148,7 +161,7 @@ fn help(shared: &Shared, driver: &Weak<Driver>) {
 }
 
 /// Handles a read, and then rests until writes have caught up, or the time is up.
-fn read(work: Work, driver: &Driver, most_rest: Duration) {
+pub(super) fn read(work: impl FnOnce(), driver: &Driver, most_rest: Duration) {
     let Shared {
         queue,
         changed,
@@ -203,15 +216,19 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
     let mut others = Others::default();
     loop {
         let mut queue = shared.queue.lock();
-        while queue.reads.is_empty() && queue.writes.is_empty() && !queue.is_over {
+        while queue.is_empty() && !queue.is_over {
             shared.changed.wait(&mut queue);
         }
         let since = queue.writes.iter().map(|(since, ..)| *since).min();
-        let is_over = queue.is_over;
+        let (held, is_over) = (queue.held.take(), queue.is_over);
         drop(queue);
         let Some(running) = driver.upgrade().filter(|_| !is_over) else {
             return;
         };
+        if let Some(held) = held {
+            running.draft_held(held);
+            continue;
+        }
         let may_write = since.is_some_and(|since| turn.has_come(&running, since));
         drop(running);
         let mut queue = shared.queue.lock();

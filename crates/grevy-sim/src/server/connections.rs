@@ -1,5 +1,6 @@
 //! Tasks of clients' connections, like `Serve` in the server.
 
+use super::drafts::Drafting;
 use super::starved::Unread;
 use super::{Run, Server, Task};
 use crate::checkers::{l04, local, read_only};
@@ -28,6 +29,7 @@ pub struct Socket {
     /// The handshake that waits for the node.
     connect: Option<Connect>,
     pub(super) requests: Vec<Request<'static>>,
+    pub(super) drafting: Option<Box<Drafting>>,
     /// Whether [`Task::Submit`] is scheduled.
     submitting: bool,
     draining: bool,
@@ -89,6 +91,7 @@ impl Server {
                 unhandled: Vec::new(),
                 connect: None,
                 requests: Vec::new(),
+                drafting: None,
                 submitting: false,
                 draining: false,
                 rewriter: Rewriter::default(),
@@ -305,6 +308,10 @@ impl Server {
 
     /// Hands a connection's requests to the node.
     pub(super) fn submit(&mut self, ctx: &mut Context, client: ClientId) {
+        if self.advance_draft(ctx, client) {
+            return;
+        }
+        self.submit_draft(ctx, client);
         let now = self.now_of(ctx);
         let Some(run) = &mut self.run else { return };
         let Some(socket) = run.sockets.get_mut(&client) else {

@@ -474,6 +474,7 @@ impl Server {
         self.with_node(ctx, |node, tree, connections| {
             node.link_packet(now, tree, connections, name_of(link), packet);
         });
+        self.take_held(ctx);
         true
     }
 }

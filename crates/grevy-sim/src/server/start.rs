@@ -19,7 +19,7 @@ use grevy_tree::Tree;
 use grevy_tree::watch::WatchTable;
 use grevy_zab::{LogEntry, Memberships, Origin, Recovered, VoterStatus, Voters};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 /// Records of logs, by zxid.
@@ -316,7 +316,7 @@ impl Server {
             run: self.incarnation,
             ..(*self.node_config).clone()
         };
-        let node = match (&ctx.options.ensemble, &self.members) {
+        let mut node = match (&ctx.options.ensemble, &self.members) {
             (Some(ensemble), Some(members)) => {
                 let recovered = Recovered {
                     last: tree.last_zxid(),
@@ -357,6 +357,9 @@ impl Server {
             }
             _ => Node::standalone(config, &tree, now),
         };
+        if ctx.options.draft_time > 0 {
+            node.hold_for_drafts(0);
+        }
         let alone = ctx.options.ensemble.is_none();
         ctx.up[self.index] = self.incarnation;
         self.run = Some(Run {
@@ -381,6 +384,7 @@ impl Server {
             quorum: BTreeMap::new(),
             received: None,
             believed: Vec::new(),
+            held: VecDeque::new(),
             heard_leader: now.time,
             leaderless: None,
             ends: None,

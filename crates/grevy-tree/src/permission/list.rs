@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use core::hash::BuildHasher;
 use core::ops::Deref;
 use foldhash::quality::FixedState;
+use grevy_proto::acl::perms;
 use grevy_proto::{Acl, Id};
 use hashbrown::{HashMap, HashTable};
 
@@ -86,6 +87,11 @@ impl AccessList {
             size: 0,
             seed: 0,
         }
+    }
+
+    /// Whether the list equals [`OPEN`].
+    pub(crate) fn is_open(&self) -> bool {
+        self.public == perms::ALL && self.len() == 1
     }
 
     /// The memory that the list takes up, about, in bytes.

@@ -73,6 +73,7 @@ impl Preparer<'_> {
 
     /// Like [`Preparer::remove`] for each of many paths. Children must come before their parents.
     pub(super) fn remove_all(&mut self, paths: &[impl AsRef<str>]) {
+        self.expect_znodes(paths.len());
         for some in paths.chunks(AT_ONCE) {
             let bytes = some.iter().map(|path| path.as_ref().as_bytes());
             self.pending.warm(self.tree, bytes);

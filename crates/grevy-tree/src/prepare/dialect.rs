@@ -2,6 +2,7 @@
 //! servers understand, too. Source: `KeeperStorageImpl.cpp` of ClickHouse.
 
 use super::delete::deletable;
+use super::draft::UNKNOWN;
 use super::multi::check_shape;
 use super::pending::View;
 use super::{Preparer, validate};
@@ -16,7 +17,7 @@ use grevy_proto::dialect::{Part, Recursive, decode_parts, judge};
 use grevy_proto::multi::MultiOp;
 use grevy_proto::request::{Create, CreateMode, Delete};
 use grevy_proto::txn::{CheckTxn, DeleteTxn, Txn};
-use grevy_proto::{ErrorCode, OpCode, Reader, SessionId, Stat};
+use grevy_proto::{ErrorCode, OpCode, Reader, SessionId, Stat, Zxid};
 
 /// Bytes that a deletion takes up in a transaction, beside its path.
 const DELETION: usize = 12;
@@ -101,6 +102,9 @@ impl Preparer<'_> {
             }
             None => None,
         };
+        if found.zip(expected).is_some_and(compares_unknown) {
+            self.spoil_draft();
+        }
         judge(op, version, expected, found.as_ref())?;
         Ok(nothing(path))
     }
@@ -205,6 +209,13 @@ impl Preparer<'_> {
             families.extend(family);
         }
     }
+}
+
+/// Whether a check may compare a zxid or a time that a draft does not know yet.
+fn compares_unknown((found, expected): (Stat, &Stat)) -> bool {
+    let zxids = |stat: &Stat| [stat.czxid, stat.mzxid, stat.pzxid];
+    let takes_any = zxids(expected) == [Zxid(-1); 3] && [expected.ctime, expected.mtime] == [-1; 2];
+    zxids(&found).contains(&UNKNOWN) && !takes_any
 }
 
 /// A transaction without effect. Its version is that of a check for any version.

@@ -10,6 +10,7 @@ mod counter;
 mod create;
 mod delete;
 mod dialect;
+mod draft;
 mod multi;
 mod pending;
 mod quota;
@@ -19,6 +20,7 @@ mod session;
 mod update;
 mod usage;
 
+pub use draft::{Adopted, Draft};
 pub use pending::Pending;
 pub use restore::{Changed, Changes, Interrupted};
 
@@ -26,6 +28,8 @@ use crate::digest::{self, node_digest};
 use crate::permission::{AccessList, Checker, Schemes};
 use crate::tree::Tree;
 use alloc::boxed::Box;
+use core::cell::RefCell;
+use draft::Seen;
 use grevy_proto::dialect::decode_parts;
 use grevy_proto::multi::decode_multi;
 use grevy_proto::path::split_last;
@@ -171,7 +175,8 @@ impl Pending {
         request: &WriteRequest<'r>,
         context: &Context<'_>,
     ) -> Result<Prepared<'r>, ErrorCode> {
-        let txn = self.decide(tree, request, context);
+        let room = context.config.expansion_bytes;
+        let txn = Preparer::new(self, tree, context, room).decide(request);
         // A malformed multi takes a zxid, as in ZooKeeper.
         if txn == Err(ErrorCode::MarshallingError) && request.op != OpCode::Multi {
             return Err(ErrorCode::MarshallingError);
@@ -185,40 +190,6 @@ impl Pending {
         };
         let txn = txn.unwrap_or_else(|code| Txn::Error(code.wire()));
         Ok(Prepared { txn, digest })
-    }
-
-    fn decide<'r>(
-        &mut self,
-        tree: &Tree,
-        request: &WriteRequest<'r>,
-        context: &Context<'_>,
-    ) -> Result<Txn<'r>, ErrorCode> {
-        if request.record.len() > context.config.request_bytes {
-            return Err(ErrorCode::BadArguments);
-        }
-        self.begin(tree);
-        let mut preparer = Preparer::new(self, tree, context, context.config.expansion_bytes);
-        let record = request.record;
-        match request.op {
-            OpCode::Create | OpCode::Create2 | OpCode::CreateContainer => {
-                preparer.create(request.op, decode(record)?, None)
-            }
-            OpCode::CreateTtl => {
-                let request::CreateTtl { create, ttl } = decode(record)?;
-                preparer.create(request.op, create, Some(ttl))
-            }
-            OpCode::Delete => preparer.delete(&decode(record)?),
-            OpCode::DeleteContainer => preparer.delete_container(&decode(record)?),
-            OpCode::SetData => preparer.set_data(&decode(record)?),
-            OpCode::SetAcl => preparer.set_acl(decode(record)?),
-            OpCode::Reconfig => preparer.reconfig(&decode(record)?),
-            OpCode::Multi => preparer.multi(record),
-            OpCode::DialectMulti => preparer.dialect(record),
-            OpCode::CreateSession => decode(record).map(Txn::CreateSession),
-            OpCode::CloseSession => preparer.close_session(),
-            // Refuse reads, and check, which is only valid in a multi.
-            _ => Err(ErrorCode::Unimplemented),
-        }
     }
 }
 
@@ -262,6 +233,8 @@ struct Preparer<'a> {
     room: usize,
     checker: Checker,
     recent_quota: RecentQuota,
+    /// Present while a [`Draft`] is made.
+    seen: Option<RefCell<Seen>>,
 }
 
 impl<'a> Preparer<'a> {
@@ -278,11 +251,59 @@ impl<'a> Preparer<'a> {
             room,
             checker: Checker::default(),
             recent_quota: RecentQuota::default(),
+            seen: None,
         }
     }
 
+    fn decide<'r>(&mut self, request: &WriteRequest<'r>) -> Result<Txn<'r>, ErrorCode> {
+        if request.record.len() > self.context.config.request_bytes {
+            return Err(ErrorCode::BadArguments);
+        }
+        self.pending.begin(self.tree);
+        let record = request.record;
+        match request.op {
+            OpCode::Create | OpCode::Create2 | OpCode::CreateContainer => {
+                self.create(request.op, decode(record)?, None)
+            }
+            OpCode::CreateTtl => {
+                let request::CreateTtl { create, ttl } = decode(record)?;
+                self.create(request.op, create, Some(ttl))
+            }
+            OpCode::Delete => self.delete(&decode(record)?),
+            OpCode::DeleteContainer => self.delete_container(&decode(record)?),
+            OpCode::SetData => self.set_data(&decode(record)?),
+            OpCode::SetAcl => self.set_acl(decode(record)?),
+            OpCode::Reconfig => self.reconfig(&decode(record)?),
+            OpCode::Multi => self.multi(record),
+            OpCode::DialectMulti => self.dialect(record),
+            OpCode::CreateSession => decode(record).map(Txn::CreateSession),
+            OpCode::CloseSession => self.close_session(),
+            // Refuse reads, and check, which is only valid in a multi.
+            _ => Err(ErrorCode::Unimplemented),
+        }
+    }
+
+    /// Hashes a path. Each znode that a request reads or changes passes here, except those of quotas.
     fn at<'p>(&self, path: &'p str) -> Hashed<'p> {
-        Hashed::new(self.tree, path)
+        let at = Hashed::new(self.tree, path);
+        if let Some(seen) = &self.seen {
+            seen.borrow_mut().note(at);
+        }
+        at
+    }
+
+    /// Makes room in a draft for so many znodes and a parent. Other tables mostly have that room already.
+    fn expect_znodes(&mut self, count: usize) {
+        if self.seen.is_some() {
+            self.pending.reserve(count + 1);
+        }
+    }
+
+    /// Makes a draft void, because its result depends on more than the znodes that it has looked up.
+    fn spoil_draft(&self) {
+        if let Some(seen) = &self.seen {
+            seen.borrow_mut().is_unsure = true;
+        }
     }
 
     /// Finds a znode as it will be once everything proposed so far is applied.

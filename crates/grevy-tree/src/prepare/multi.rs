@@ -42,6 +42,7 @@ impl Preparer<'_> {
                 // The other operations are mostly as long as the first ones.
                 let each = (record.len() - reader.rest().len()) / next.len().max(1);
                 txns.reserve_exact(record.len().div_ceil(each.max(SHORTEST)));
+                self.expect_znodes(txns.capacity());
             }
             let paths = next.iter().map(|op| op.path().as_bytes());
             self.pending.warm(self.tree, paths);

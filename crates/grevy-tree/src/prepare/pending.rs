@@ -4,8 +4,10 @@
 //! decisions made here change the tree, so such a record equals the tree. It speeds up the next
 //! write to the same znode or to another child of the same parent.
 
+mod adoption;
 mod records;
 
+use super::draft::Meanwhile;
 use super::restore::Touched;
 use super::usage::ProposedUsage;
 use crate::digest::metadata_change;
@@ -45,6 +47,8 @@ pub struct Pending {
     undo: Option<Undo>,
     /// Paths that were written since a comparison with a backup began.
     pub(super) touched: Option<Touched>,
+    /// Changes that a draft may not know of, while there is one.
+    pub(super) meanwhile: Option<Meanwhile>,
     /// Paths of the znodes with unsettled records, while a multi needs them in order.
     sorted: Option<BTreeSet<String>>,
     /// Memory for the next multi's records.
@@ -77,6 +81,11 @@ impl<'a> Hashed<'a> {
     /// The path; empty for the root.
     pub(super) fn path(&self) -> &'a str {
         self.path
+    }
+
+    /// The tree's hash of the path.
+    pub(super) fn hash(&self) -> u32 {
+        self.hash
     }
 }
 
@@ -219,6 +228,12 @@ impl Pending {
         }
     }
 
+    /// Makes room for so many further records.
+    pub(super) fn reserve(&mut self, records: usize) {
+        self.records.reserve(records);
+        self.order.reserve(records);
+    }
+
     pub(super) fn begin(&mut self, tree: &Tree) {
         self.digest = self.digest(tree);
     }
@@ -269,6 +284,7 @@ impl Pending {
             };
         }
         let session = owner(tree.config(), znode.as_ref());
+        self.meanwhile.take_if(|it| !it.note(at, session));
         let found = self.records.find(at.hash, at.path);
         let place = found.unwrap_or_else(|| self.add(at));
         let record = &mut self.records[place];
@@ -551,7 +567,7 @@ impl<'a> View<'a> {
             Self::Applied(znode) => PendingZnode {
                 stat: znode.persisted(),
                 child_count: znode.child_count(),
-                acl: match *znode.acl() == *OPEN {
+                acl: match znode.access().is_open() {
                     true => PendingAcl::Open,
                     false => PendingAcl::Applied,
                 },

@@ -129,6 +129,7 @@ impl Preparer<'_> {
     /// Like [`quota`], but does not read the same znodes again.
     fn quota(&self, path: &str) -> Option<Rc<Quota>> {
         let (subject, recent) = (nearest(self.pending, self.tree, path)?, &self.recent_quota);
+        self.spoil_draft();
         let known = recent.quota.take();
         let known = known.filter(|quota| !recent.is_outdated && quota.subject == subject);
         let found = known.or_else(|| quota(self.pending, self.tree, subject).map(Rc::new));

@@ -3,6 +3,7 @@
 mod acl;
 mod basics;
 mod dialect;
+mod draft;
 mod multi;
 mod pipelining;
 mod quota;

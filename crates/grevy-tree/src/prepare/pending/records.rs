@@ -121,6 +121,14 @@ impl Records {
         place
     }
 
+    /// Makes room for so many further records.
+    pub(super) fn reserve(&mut self, more: usize) {
+        self.records.reserve(more);
+        let records = &self.records;
+        let rehash = |place: &u32| spread(records[*place as usize].hash);
+        self.index.reserve(more, rehash);
+    }
+
     /// If the table is full, returns a record that can be removed: one that `settled` or an earlier
     /// transaction wrote last. Gives up after a few records.
     pub(super) fn surplus(&mut self, settled: Zxid) -> Option<u32> {

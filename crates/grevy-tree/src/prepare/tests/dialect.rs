@@ -5,7 +5,7 @@ use grevy_proto::dialect::{Recursive, alone};
 use grevy_proto::multi::MultiHeader;
 
 /// Encodes parts as those of a multi, and `remove path`.
-fn record(parts: &[String]) -> Vec<u8> {
+pub(super) fn record(parts: &[String]) -> Vec<u8> {
     let end = MultiHeader::END.to_bytes();
     let mut record = Vec::new();
     for text in parts {
