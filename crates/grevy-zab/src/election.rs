@@ -28,7 +28,7 @@ pub use output::ElectionOutput;
 pub use vote::Vote;
 pub(crate) use withdrawal::is_withdrawal;
 
-use crate::membership::{EnsembleMembers, Memberships, Quorum};
+use crate::membership::{EnsembleMembers, Memberships};
 use crate::past::Past;
 use crate::time::Time;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -87,8 +87,8 @@ pub struct Election {
     past: Option<Past>,
     /// Summaries of the others' histories, as long as they are connected.
     pasts: BTreeMap<ServerId, Past>,
-    /// The quorums of voters with other files; see [`rivals`].
-    rivals: BTreeMap<ServerId, Quorum>,
+    /// Voters with other files; see [`rivals`].
+    rivals: BTreeMap<ServerId, rivals::Rival>,
     /// See [`Election::trusts`].
     trusts: bool,
     /// See [`Election::go_on_without`].
@@ -349,7 +349,7 @@ impl Election {
                 if !votes && self.votes.remove(&from).is_some() && self.is_in_doubt() {
                     self.reconsider();
                 }
-                self.forget_rival(from, said);
+                self.hear_rival_vote(from, said);
                 // That server was told while it ignored votes.
                 if had_leader && self.proposal == told {
                     self.send(from);

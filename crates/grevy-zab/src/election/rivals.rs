@@ -10,6 +10,14 @@ use alloc::collections::BTreeSet;
 use grevy_proto::election::{Notification, PeerState};
 use grevy_proto::{ServerId, Zxid};
 
+/// A voter with other files.
+#[derive(Debug, Clone)]
+pub(super) struct Rival {
+    quorum: Quorum,
+    /// Epoch and zxid of its candidate, if it has voted for one of this server's voters since then.
+    voted_for: Option<(i64, Zxid)>,
+}
+
 /// Returns the voters by which the sender counts.
 pub(super) fn told_quorum(said: &Notification) -> Option<Quorum> {
     let members = EnsembleMembers::parse(said.config.as_deref()?);
@@ -31,16 +39,25 @@ impl Election {
         let may_agree = said.state == PeerState::Looking && own.voters().contains(&said.leader);
         self.peers.entry(from).or_default().may_become_rival = may_agree && other.is_some();
         if let Some(quorum) = other.filter(|it| !may_agree && it.voters().contains(&said.leader)) {
-            self.rivals.insert(from, quorum);
+            let voted_for = None;
+            self.rivals.insert(from, Rival { quorum, voted_for });
         }
     }
 
-    /// Forgets a rival that takes part here again, once this server's vote is for at least as much as the rival's.
-    pub(super) fn forget_rival(&mut self, from: ServerId, said: &Notification) {
-        let is_covered = (said.epoch, said.zxid) <= (self.proposal.epoch, self.proposal.zxid);
-        if is_covered && self.memberships.is_voter(said.leader) && said.zxid >= Zxid::ZERO {
-            self.rivals.remove(&from);
+    /// Notes the vote of a rival that takes part here again. A negative zxid stands for no vote.
+    pub(super) fn hear_rival_vote(&mut self, from: ServerId, said: &Notification) {
+        let votes = self.memberships.is_voter(said.leader) && said.zxid >= Zxid::ZERO;
+        if let Some(rival) = self.rivals.get_mut(&from).filter(|_| votes) {
+            rival.voted_for = Some((said.epoch, said.zxid));
         }
+    }
+
+    /// The rivals with their quorums. Those that vote here again count only if their candidate has more data than this server's.
+    pub(super) fn present_rivals(&self) -> impl Iterator<Item = (ServerId, &Quorum)> {
+        let own = (self.proposal.epoch, self.proposal.zxid);
+        let rivals = self.rivals.iter();
+        let rivals = rivals.filter(move |(_, it)| it.voted_for.is_none_or(|data| data > own));
+        rivals.map(|(server, it)| (*server, &it.quorum))
     }
 
     /// Whether a voter that counts differently may be electing another server at this moment.
@@ -54,10 +71,10 @@ impl Election {
         let goes_on = |quorum: &Quorum| {
             !quorum.voters().is_disjoint(electors) && quorum.is_quorum(|it| !electors.contains(&it))
         };
-        let rivals = self.rivals.iter();
+        let rivals = self.present_rivals();
         let rivals =
             rivals.filter(|(server, quorum)| !electors.contains(server) && goes_on(quorum));
-        rivals.map(|(server, _)| *server).collect()
+        rivals.map(|(server, _)| server).collect()
     }
 
     /// The rivals because of which a quorum with this server elects nobody.
@@ -73,11 +90,16 @@ impl Election {
     /// Other voters may have acknowledged writes that the rival lacks.
     pub(super) fn may_join_rival(&self, vote: &Vote, followers: &BTreeSet<ServerId>) -> bool {
         let earlier = self.past.as_ref().and_then(|it| it.origin.voters.as_ref());
-        let both = self.rivals.get(&vote.leader).zip(earlier);
-        both.is_some_and(|(quorum, earlier)| {
-            quorum.voters() == earlier.servers()
-                && self.candidate.epoch <= vote.epoch
-                && quorum.is_quorum(|it| followers.contains(&it))
-        })
+        let rival = self
+            .rivals
+            .get(&vote.leader)
+            .filter(|it| it.voted_for.is_none());
+        rival
+            .zip(earlier)
+            .is_some_and(|(Rival { quorum, .. }, earlier)| {
+                quorum.voters() == earlier.servers()
+                    && self.candidate.epoch <= vote.epoch
+                    && quorum.is_quorum(|it| followers.contains(&it))
+            })
     }
 }

@@ -112,7 +112,7 @@ impl Election {
             self.votes.get(&vote.leader).is_some_and(leads)
                 && peer.is_some_and(|it| it.connected == Some(true) && it.leads_alike)
                 && self.electable(vote)
-                && self.rivals.is_empty()
+                && self.present_rivals().next().is_none()
         };
         let won = self.cast.values().find(has_won).copied();
         won.filter(|_| {

@@ -72,6 +72,17 @@ fn a_rival_that_votes_again_is_forgotten_unless_it_may_have_more() {
 }
 
 #[test]
+fn a_rival_with_more_data_counts_again_when_its_vote_is_given_up() {
+    let mut election = by_files(3);
+    tell(&mut election, 3, 5, Following, "1.9.4@1");
+    tell(&mut election, 3, 5, Looking, "1.9.3@1");
+    election.handle_peer(at(0), ServerId(3), false);
+    tell(&mut election, 2, 3, Looking, "1.5.2@2");
+    election.handle_timeout(at(300));
+    assert!(!election.over);
+}
+
+#[test]
 fn a_rival_is_joined_only_by_servers_that_had_its_voters() {
     for (origin, vote, joins) in [
         ("7 1:2:3/2", "2.4.3@7", true),
