@@ -88,8 +88,8 @@ impl Node {
         self.begin_draft_for(tree, Asker::Client(client), request)
     }
 
-    /// Like [`Node::submit`], but takes the result of the request's draft if that still holds. Dropping the draft
-    /// takes long, and should wait until the node is free.
+    /// Like [`Node::submit`], but takes the result of the request's draft if that still holds. Drop the draft
+    /// only when the node is free again, because that takes long.
     pub fn submit_drafted(
         &mut self,
         now: Now,
@@ -106,15 +106,21 @@ impl Node {
 
 // Requests of learners.
 impl Node {
-    /// Has a leader hold requests of Grevy learners from this effort on. Call [`Node::take_held`] after all packets from then on.
+    /// Sets the effort from which on a leader holds requests of Grevy learners. [`Node::take_held`] must then follow each call with packets.
     pub fn hold_for_drafts(&mut self, effort: usize) {
         self.drafts.least_held = Some(effort);
     }
 
-    /// Takes the work for a request that is newly held. Call [`Request::draft`] next, and then [`Node::finish_held`].
+    /// Takes the work for the held request, once. Call [`Request::draft`] next, and then [`Node::finish_held`].
     pub fn take_held(&mut self) -> Option<(Arc<Request<'static>>, Draft)> {
         let held = self.drafts.held.as_mut()?;
         Some((held.request.clone(), held.draft.take()?))
+    }
+
+    /// Whether the request still waits for its draft.
+    pub fn holds(&self, request: &Arc<Request<'static>>) -> bool {
+        let held = self.drafts.held.as_ref();
+        held.is_some_and(|held| Arc::ptr_eq(&held.request, request))
     }
 
     /// Handles the request that has waited for this draft, unless a later packet has ended that wait.
@@ -125,8 +131,9 @@ impl Node {
         request: &Arc<Request<'static>>,
         draft: &mut Draft,
     ) {
-        let is_meant = |held: &mut Held| Arc::ptr_eq(&held.request, request);
-        if let Some(held) = self.drafts.held.take_if(is_meant) {
+        if self.holds(request)
+            && let Some(held) = self.drafts.held.take()
+        {
             self.handle_held(now, tree, &held, Some(draft));
             self.follow_up(now);
         }
@@ -140,13 +147,10 @@ impl Node {
         link: LinkId,
         request: Request<'static>,
     ) {
-        let least = self
-            .drafts
-            .least_held
-            .filter(|_| self.drafts.held.is_none());
-        if let Some(least) = least
+        if let Some(least) = self.drafts.least_held
             && let effort = request.effort(tree)
             && effort >= least
+            && self.may_hold()
             && let Some(draft) =
                 self.begin_draft_for(tree, Asker::Learner { has_session: true }, &request)
         {
@@ -160,6 +164,22 @@ impl Node {
         } else {
             self.handle_request(now, tree, link, &request, None);
         }
+    }
+
+    /// Whether no other draft is under way, and no follower may relay for a Java observer. That observer would stop answering
+    /// writes if one of them passed another.
+    fn may_hold(&self) -> bool {
+        if self.drafts.held.is_some()
+            || self.pending.has_draft()
+            || self.peer.has_observer_masters()
+        {
+            return false;
+        }
+        // The settings of other servers may differ.
+        let (members, learners) = (self.peer.members().committed(), self.peer.learners());
+        let is_here = |server| learners.iter().any(|(_, learner, _)| learner == server);
+        let mut servers = members.members.keys();
+        servers.all(|it| members.quorum.voters().contains(it) || is_here(it))
     }
 
     /// Handles the held request without its draft if this packet must not pass it.
@@ -237,6 +257,7 @@ impl Node {
             self.drafts.to_skip = SKIPPED;
             return self.decide(now, tree, asker, request);
         };
+        // No refusal by a quota needs to be noted, because quotas make drafts void.
         if adopted.header.op == OpCode::CloseSession.wire() {
             self.clock.start_closing(request.session);
         }

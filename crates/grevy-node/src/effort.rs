@@ -4,6 +4,7 @@
 use crate::auth;
 use crate::request::{Request, named_path};
 use alloc::string::String;
+use alloc::vec::Vec;
 use grevy_proto::dialect::{Part, alone, decode_parts};
 use grevy_proto::multi::{MultiOp, MultiOps};
 use grevy_proto::txn::TxnHeader;
@@ -225,10 +226,8 @@ pub fn removed_below(record: &[u8], tree: &Tree) -> usize {
 /// Returns the [`weight`] of the searches for subtrees in a write of the dialect. A refused deletion takes as long.
 pub(crate) fn of_subtrees(op: OpCode, record: &[u8], tree: &Tree) -> usize {
     let of_multi = |record: &[u8]| subtrees(record, tree).map(|below| below + SEARCH).sum();
-    // Text never has the last byte of this operation, so few multis need to be decoded.
-    let [.., mark] = OpCode::RemoveRecursive.wire().to_be_bytes();
     let znodes: usize = match op {
-        OpCode::Multi if record.len() < LONG && record.contains(&mark) => of_multi(record),
+        OpCode::Multi if record.len() < LONG => of_multi(record),
         OpCode::RemoveRecursive => of_multi(&alone(op, record)),
         _ => 0,
     };
@@ -237,7 +236,12 @@ pub(crate) fn of_subtrees(op: OpCode, record: &[u8], tree: &Tree) -> usize {
 
 /// Returns the number of znodes below each subtree that a multi of the dialect would delete.
 fn subtrees(record: &[u8], tree: &Tree) -> impl Iterator<Item = usize> {
-    let parts = decode_parts(&mut Reader::new(record)).unwrap_or_default();
+    // Text never has the last byte of this operation, so few multis need to be decoded.
+    let [.., mark] = OpCode::RemoveRecursive.wire().to_be_bytes();
+    let parts = match record.contains(&mark) {
+        true => decode_parts(&mut Reader::new(record)).unwrap_or_default(),
+        false => Vec::new(),
+    };
     parts.into_iter().filter_map(|part| match part {
         Part::RemoveRecursive(request) => {
             let all = tree.at_most(&request.path, |top| top.descendant_count());

@@ -21,7 +21,7 @@ pub fn encode_record(op: OpCode, txn: &Txn<'_>, applied: &Applied, out: &mut Vec
     match (txn, applied) {
         (Txn::Multi(parts), Applied::Multi(results)) => {
             // If one part fails, every part is reported as an error; those before it have the code
-            // 0.
+            // 0. The last part of a failed multi is always an error.
             let has_failed = matches!(parts.last(), Some(Txn::Error(_)))
                 || results.iter().any(|result| result.error != 0);
             for (part, result) in parts.iter().zip(results) {

@@ -13,8 +13,8 @@ pub(super) const LEAST: usize = effort::VERY_LONG;
 /// Longest wait for the writes that came during a draft. They need only be decided before the long one.
 const MOST_REST: Duration = Duration::from_millis(4);
 
-/// A learner's request with its draft, which is yet to be made.
-pub(super) type Held = (Arc<Request<'static>>, Draft);
+/// A request that the node holds for a learner, and its empty draft.
+pub(super) type Job = (Arc<Request<'static>>, Draft);
 
 impl Driver {
     /// Makes a draft of a client's request, if others gain from one.
@@ -41,7 +41,10 @@ impl Driver {
     }
 
     /// Makes the draft for a learner's request, and has the node handle that request.
-    pub(super) fn draft_held(&self, (request, mut draft): Held) {
+    pub(super) fn draft_held(&self, (request, mut draft): Job) {
+        if !self.look_at_node(|node| node.holds(&request)) {
+            return;
+        }
         self.decide_apart(&request, &mut draft);
         self.with_node(|node, _| {
             let (tree, _long) = self.tree.read_long();

@@ -8,7 +8,7 @@
 //! A long read keeps writes from being applied. No other one then begins for a moment, until these writes are through.
 
 use super::Driver;
-use super::drafts::Held;
+use super::drafts::Job;
 use crate::clients::fair_line::FairLine;
 use grevy_node::Node;
 use grevy_proto::Zxid;
@@ -64,7 +64,7 @@ struct Queue {
     /// Each with the time when it came, and its size.
     writes: FairLine<(Instant, usize, Work)>,
     /// The draft for a learner's request. It goes first, because that request has its turn already.
-    held: Option<Held>,
+    held: Option<Job>,
     /// Whether a write came last, so that a read comes next.
     has_written: bool,
     /// Number of threads that rest after a read.
@@ -129,7 +129,7 @@ impl LongRequests {
     }
 
     /// Adds the draft for a learner's request. The node holds one request at most, so an earlier draft is of no use.
-    pub(super) fn push_held(&self, held: Held) {
+    pub(super) fn push_held(&self, held: Job) {
         self.0.queue.lock().held = Some(held);
         self.0.changed.notify_all();
     }

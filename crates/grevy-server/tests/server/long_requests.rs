@@ -156,6 +156,44 @@ fn very_long_writes_at_all_servers_at_once_take_effect() {
 }
 
 #[test]
+fn short_writes_beside_very_long_ones_all_take_effect() {
+    let ensemble = Ensemble::new("drafts", "");
+    let mut client = ensemble.client(1);
+    client.create("/n", b"", 0);
+    client.create_all("/n", (0..ZNODES).map(|number| format!("{number:04}")));
+    // The first znode is none of the long writes'. Changes of the second one make their drafts void.
+    for (at, target) in (1..=3).flat_map(|at| [(at, "/n".to_owned()), (at, path(0))]) {
+        let (mut long, mut short) = (ensemble.client(at), ensemble.client(at));
+        let version = |client: &mut Client| {
+            client
+                .stream
+                .write_all(&Client::set_frame(&target, b""))
+                .expect("it is taken");
+            let answer = client.receive();
+            let mut reader = Reader::new(&answer);
+            assert_eq!(ReplyHeader::decode(&mut reader).expect("a header").err, 0);
+            Stat::decode(&mut reader).expect("metadata").version
+        };
+        let mut expected = version(&mut short) + i32::from(target != "/n");
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(|| {
+                long.stream
+                    .write_all(&set_all(1, &[7; 200]))
+                    .expect("it is taken");
+                data(&mut long, 1, 0);
+            });
+            while !writer.is_finished() {
+                version(&mut short);
+                expected += 1;
+            }
+        });
+        assert_eq!(version(&mut short), expected + 1, "{target} at server {at}");
+    }
+    client.sync();
+    (2..=3).for_each(|id| ensemble.compare(id, 1));
+}
+
+#[test]
 fn long_linearizable_reads_show_the_latest_write_and_keep_their_order() {
     let ensemble = Ensemble::new("long-latest", "grevy.linearizableReads=true\n");
     let mut writer = ensemble.client(1);

@@ -106,6 +106,11 @@ impl Pending {
         })
     }
 
+    /// Whether changes are noted for a draft.
+    pub fn has_draft(&self) -> bool {
+        self.meanwhile.is_some()
+    }
+
     /// Stops noting changes for the draft of this request, which will not be adopted.
     pub fn end_draft(&mut self, request: (SessionId, Xid)) {
         self.meanwhile.take_if(|it| it.request == request);

@@ -292,10 +292,10 @@ impl<'a> Preparer<'a> {
         at
     }
 
-    /// Makes room in a draft for so many znodes and a parent. Other tables mostly have that room already.
+    /// Makes room in a draft for so many znodes. The leader's own tables keep their room from one write to the next.
     fn expect_znodes(&mut self, count: usize) {
         if self.seen.is_some() {
-            self.pending.reserve(count + 1);
+            self.pending.reserve(count);
         }
     }
 

@@ -228,10 +228,10 @@ impl Pending {
         }
     }
 
-    /// Makes room for so many further records.
+    /// Makes room for so many further records, and for some of other writes. Growing at the adoption of a draft would stop those.
     pub(super) fn reserve(&mut self, records: usize) {
-        self.records.reserve(records);
-        self.order.reserve(records);
+        self.records.reserve(records + KEPT / 16);
+        self.order.reserve(records + KEPT / 16);
     }
 
     pub(super) fn begin(&mut self, tree: &Tree) {

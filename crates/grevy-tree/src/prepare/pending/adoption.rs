@@ -25,7 +25,7 @@ impl Pending {
 
     /// Makes the records of `draft` those of the newest transaction. No unsettled record here may have one of their paths.
     ///
-    /// The draft's table stays, and gets the few unsettled records. Settled ones are left to `draft`, because they equal the tree.
+    /// The two swap their tables, and only the unsettled records are copied back. Settled ones equal the tree, and are not needed.
     pub(in crate::prepare) fn take_over(
         &mut self,
         tree: &Tree,

@@ -60,7 +60,7 @@ impl Records {
 
     /// Whether the table has grown far beyond the records that are kept, as for the end of a large session.
     pub(super) fn is_oversized(&self) -> bool {
-        self.records.len() > 4 * KEPT
+        self.records.capacity() > 4 * KEPT
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Record> {
