@@ -114,11 +114,12 @@ fn pings_pass_a_write_in_line_but_none_that_waits_for_the_disk() {
     assert_ne!(next_header(&mut in_line).xid, Xid::PING);
 }
 
-/// Occupies the thread for long requests until the result is dropped.
-pub fn block_long_requests(server: &TestServer) -> mpsc::Sender<()> {
-    let (go_on, blocked) = mpsc::channel();
-    let block = Box::new(move || _ = blocked.recv());
+/// Keeps the thread for long requests busy until the result is dropped.
+pub fn block_long_requests(server: &TestServer) -> mpsc::SyncSender<()> {
+    let (go_on, blocked) = mpsc::sync_channel(0);
+    let block = Box::new(move || blocked.iter().for_each(drop));
     server.parts.serving.node.do_apart(block, false, 0);
+    go_on.send(()).expect("the thread has begun to wait");
     go_on
 }
 

@@ -1,6 +1,7 @@
 //! Tests long requests whose connections end.
 
 use crate::client::{Client, request_frame};
+use crate::pings::block_long_requests;
 use crate::test_server::TestServer;
 use grevy_node::CloseReason;
 use grevy_proto::multi::{MultiOp, encode_multi};
@@ -8,7 +9,6 @@ use grevy_proto::request::SetData;
 use grevy_proto::{Decode as _, ErrorCode, OpCode, Stat, Xid};
 use std::io::{Read as _, Write as _};
 use std::net::Shutdown;
-use std::sync::mpsc;
 use std::time::Duration;
 
 /// Sessions with this timeout have waiting pings answered after 1.5 s.
@@ -43,15 +43,6 @@ fn give_up(client: &mut Client, requests: &[u8]) {
     client.send_ping();
     client.receive();
     hang_up(client);
-}
-
-/// Keeps the thread for long requests busy until the result is dropped.
-fn block_long_requests(server: &TestServer) -> mpsc::SyncSender<()> {
-    let (go_on, blocked) = mpsc::sync_channel(0);
-    let block = Box::new(move || blocked.iter().for_each(drop));
-    server.parts.serving.node.do_apart(block, false, 0);
-    go_on.send(()).expect("the thread has begun to wait");
-    go_on
 }
 
 /// Counts the sets of the root that have taken effect, once the connection of `gone` has ended.
