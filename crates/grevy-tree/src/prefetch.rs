@@ -13,11 +13,19 @@ const MOST: usize = 4 * CACHE_LINE;
 #[inline]
 pub fn prefetch<T: ?Sized>(value: &T) {
     let start = core::ptr::from_ref(value).cast::<u8>();
-    // A value need not begin with a line.
-    let before = start.addr() % CACHE_LINE;
-    let lines = (before + size_of_val(value).min(MOST)).div_ceil(CACHE_LINE);
-    for number in 0..lines {
+    let last = size_of_val(value).min(MOST).saturating_sub(1);
+    // A value need not begin with a line. Asking for one line twice is cheaper than looking at the address.
+    for number in 0..last.div_ceil(CACHE_LINE) {
         line(start.wrapping_add(number * CACHE_LINE));
+    }
+    line(start.wrapping_add(last));
+}
+
+/// Asks for as many bytes as [`prefetch`] does at most, `ahead` bytes into a text that is read in order.
+#[inline]
+pub(crate) fn prefetch_text(text: &[u8], ahead: usize) {
+    if let Some(soon) = text.get(ahead..ahead + MOST) {
+        prefetch(soon);
     }
 }
 

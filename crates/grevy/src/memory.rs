@@ -9,6 +9,7 @@
     reason = "nothing safe does this; see above for what it saves"
 )]
 
+mod ahead;
 mod allocator;
 #[cfg(all(target_arch = "x86_64", any(target_env = "musl", test)))]
 mod copy;
@@ -17,7 +18,10 @@ mod glibc;
 #[cfg(target_env = "musl")]
 mod musl;
 mod spares;
+#[cfg(any(target_env = "musl", test))]
+mod stock;
 
+pub use ahead::with_pages_ahead;
 #[cfg(target_env = "gnu")]
 use glibc as library;
 #[cfg(target_env = "musl")]

@@ -108,7 +108,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
     }
     let data_dir = loaded.config.storage.data_dir.clone();
     let config = loaded.config.clone();
-    let started = Server::start(loaded);
+    let started = memory::with_pages_ahead(|| Server::start(loaded));
     // A pipe or terminal has got the lines of the start directly, so these come before the greeting.
     STDERR.write_apart();
     let runtime = match runtime::with_helpers() {

@@ -1,6 +1,7 @@
 //! Recovers a server's state: reads the storage and builds the tree.
 
 mod build;
+mod heap;
 mod look;
 mod watched;
 
@@ -381,7 +382,7 @@ pub(crate) fn finish_received(mut tree: Tree) -> Tree {
 /// Frees a tree, so that any thread can use its memory. May stop other threads for a moment.
 pub(super) fn free(tree: Tree) {
     drop(tree);
-    build::heap::trim();
+    heap::trim();
 }
 
 /// Describes the snapshot in an existing file.

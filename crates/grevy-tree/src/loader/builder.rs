@@ -6,7 +6,7 @@ use super::unindexed::Unindexed;
 use crate::acl_table;
 use crate::arena::{Content, NO_PARENT};
 use crate::digest::META;
-use crate::prefetch::prefetch;
+use crate::prefetch::{prefetch, prefetch_text};
 use crate::tree::{Tree, TreeConfig, size};
 use crate::znode::Znode;
 use alloc::boxed::Box;
@@ -119,7 +119,7 @@ impl Builder {
             self.tree.index.touch(hash);
         }
         records.get(2 * AHEAD).into_iter().for_each(prefetch);
-        text.get(TEXT_AHEAD..).into_iter().for_each(prefetch);
+        prefetch_text(text, TEXT_AHEAD);
     }
 
     /// Adds a znode. `text` is its path with its data behind it.

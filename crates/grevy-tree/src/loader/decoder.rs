@@ -4,7 +4,8 @@ use super::LoadError;
 use super::batch::{Batch, Parent, Record};
 use crate::digest;
 use crate::index::PathHasher;
-use crate::prefetch::{prefetch, prefetch_room};
+use crate::prefetch::{prefetch_room, prefetch_text};
+use crate::short::are_equal;
 use crate::tree::{TreeConfig, has_meaning};
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -280,11 +281,7 @@ impl BodyDecoder {
 
     fn znode(&mut self, reader: &mut Reader<'_>, batch: &mut Batch) -> Result<(), DecodeError> {
         // Each length tells where the next one is, and the disk or another processor has written them.
-        reader
-            .rest()
-            .get(INPUT_AHEAD..)
-            .into_iter()
-            .for_each(prefetch);
+        prefetch_text(reader.rest(), INPUT_AHEAD);
         let path = reader.buffer()?.ok_or(DecodeError::Null)?;
         // Replaces malformed UTF-8, like the Java decoder. Looking for ASCII takes a fraction of that time.
         let text = (!path.is_ascii()).then(|| String::from_utf8_lossy(path));
@@ -337,7 +334,7 @@ impl BodyDecoder {
 
     /// Compares the parent's path with that of the znode before.
     fn parent(&mut self, path: &[u8]) -> Parent {
-        if self.last_parent.as_deref() == Some(path) {
+        if (self.last_parent.as_deref()).is_some_and(|last| are_equal(last, path)) {
             return Parent::Same;
         }
         let last = self.last_parent.get_or_insert_default();

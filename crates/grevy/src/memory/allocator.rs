@@ -42,7 +42,7 @@ pub fn keep_spares(room: usize) {
 }
 
 /// Returns the spares that nobody has needed since the last call.
-fn return_unused() {
+pub(super) fn return_unused() {
     // Holds the lock for one block at a time, and not while the system works.
     for (block, size) in std::iter::from_fn(|| spares().take_old()) {
         // SAFETY: a spare has the size with which it was kept.
@@ -51,7 +51,7 @@ fn return_unused() {
     spares().age();
 }
 
-fn spares() -> MutexGuard<'static, Spares<Block>> {
+pub(super) fn spares() -> MutexGuard<'static, Spares<Block>> {
     SPARES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -155,8 +155,27 @@ fn take_spare(size: usize) -> Option<Block> {
     spares().take(size)
 }
 
+/// Makes a spare from a new block, after `prepare` has got its addresses. `size` must be that of spares. Returns `false`
+/// if the heap or the spares have no room.
+#[cfg(any(target_env = "musl", test))]
+pub(super) fn add_spare(size: usize, prepare: impl FnOnce(std::ops::Range<usize>)) -> bool {
+    let layout = Layout::from_size_align(size, ALIGNED).ok();
+    let Some(layout) = layout.filter(|it| can_be_spare(*it) && spares().has_room(size)) else {
+        return false;
+    };
+    // SAFETY: the sizes of spares are above zero.
+    let start = unsafe { Heap.alloc(layout) };
+    if start.is_null() {
+        return false;
+    }
+    prepare(start.addr()..start.addr() + size);
+    // SAFETY: the heap has just handed out the block with this layout.
+    unsafe { Block(start).keep_or_free(size) };
+    true
+}
+
 /// Owns memory from the heap that the program no longer uses.
-struct Block(*mut u8);
+pub(super) struct Block(*mut u8);
 
 // SAFETY: any thread may use and free memory from the heap.
 unsafe impl Send for Block {}

@@ -1,5 +1,7 @@
 //! The allocator of glibc.
 
+mod steps;
+
 use grevy_server::metrics::process::memory_limit;
 use rustix::time::{ClockId, clock_gettime};
 use std::ffi::c_int;
@@ -7,6 +9,7 @@ use std::num::NonZero;
 use std::time::{Duration, Instant};
 
 pub use std::alloc::System as Heap;
+pub use steps::Steps as Filler;
 
 /// From `malloc.h`: up to which size free blocks are merged only later.
 const M_MXFAST: c_int = 1;
@@ -15,11 +18,13 @@ const M_TRIM_THRESHOLD: c_int = -1;
 /// From `malloc.h`: from which size on a block is mapped on its own.
 const M_MMAP_THRESHOLD: c_int = -3;
 
+unsafe extern "C" {
+    safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
+    safe fn malloc_trim(pad: usize) -> c_int;
+}
+
 /// Has large blocks returned to the system as soon as they are free.
 pub fn return_when_free() {
-    unsafe extern "C" {
-        safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
-    }
     // Merging a million small blocks at once takes 120 ms, in a thread that may hold the tree.
     mallopt(M_MXFAST, 0);
     mallopt(M_MMAP_THRESHOLD, 256 << 10);
@@ -50,9 +55,6 @@ fn trim() -> Instant {
     const WORTHWHILE: u64 = 16 << 20;
     /// A stop in vain is followed by a rest that is so many times as long. Each call looks at the same free blocks again.
     const REST: u32 = 2000;
-    unsafe extern "C" {
-        safe fn malloc_trim(pad: usize) -> c_int;
-    }
     let (before, start) = (resident(), Instant::now());
     malloc_trim(0);
     let took = start.elapsed();

@@ -4,6 +4,9 @@ use mimalloc::MiMalloc;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::ffi::{c_int, c_long};
 
+/// Nothing tells which pages mimalloc will use next, and it leaves gaps between its blocks.
+pub use super::stock::Stock as Filler;
+
 /// Size from which on a block comes from musl, which resizes it without a copy. mimalloc copies: that stopped all clients for
 /// 260 ms when a table of the tree outgrew four million znodes.
 const HUGE: usize = 4 << 20;

@@ -52,6 +52,20 @@ struct Class<B> {
     blocks: VecDeque<B>,
     /// Number of blocks that have been here since the last call of [`Spares::age`].
     old: usize,
+    /// Number of requests since the last call of [`Spares::demand`], whether there was a block or not.
+    asked: usize,
+}
+
+/// The recent use of blocks of one size.
+#[cfg(any(target_env = "musl", test))]
+#[derive(Clone, Copy)]
+pub struct Demand {
+    /// The size in bytes.
+    pub size: usize,
+    /// Number of requests.
+    pub asked: usize,
+    /// Number of blocks that are left.
+    pub kept: usize,
 }
 
 impl<B> Spares<B> {
@@ -64,11 +78,16 @@ impl<B> Spares<B> {
         }
     }
 
+    /// Whether another block of this size would be kept.
+    pub fn has_room(&self, size: usize) -> bool {
+        self.bytes + size <= self.room && self.classes[class_of(size)].blocks.len() < MOST_ALIKE
+    }
+
     /// Keeps a block, or gives it back if there is no room. `size` must be one of the [`SIZES`], and [`rounded`].
     pub fn keep(&mut self, block: B, size: usize) -> Result<(), B> {
+        let has_room = self.has_room(size);
         let blocks = &mut self.classes[class_of(size)].blocks;
-        let is_full = self.bytes + size > self.room || blocks.len() == MOST_ALIKE;
-        if is_full || blocks.try_reserve(1).is_err() {
+        if !has_room || blocks.try_reserve(1).is_err() {
             return Err(block);
         }
         blocks.push_back(block);
@@ -78,11 +97,22 @@ impl<B> Spares<B> {
 
     /// Takes the newest block that was kept with `size`.
     pub fn take(&mut self, size: usize) -> Option<B> {
-        let Class { blocks, old } = &mut self.classes[class_of(size)];
+        let Class { blocks, old, asked } = &mut self.classes[class_of(size)];
+        *asked = asked.saturating_add(1);
         let block = blocks.pop_back()?;
         *old = blocks.len().min(*old);
         self.bytes -= size;
         Some(block)
+    }
+
+    /// Tells for each size how many blocks were asked for since the last call.
+    #[cfg(any(target_env = "musl", test))]
+    pub fn demand(&mut self) -> [Demand; CLASSES] {
+        std::array::from_fn(|class| Demand {
+            size: size_in(class),
+            asked: std::mem::take(&mut self.classes[class].asked),
+            kept: self.classes[class].blocks.len(),
+        })
     }
 
     /// Lets all present blocks count as old.
@@ -106,6 +136,7 @@ impl<B> Class<B> {
         Self {
             blocks: VecDeque::new(),
             old: 0,
+            asked: 0,
         }
     }
 }
@@ -140,6 +171,20 @@ mod tests {
             assert!(capacity <= MOST_ALIKE);
             assert_eq!(spares.take(size), Some(room - 1));
             assert_eq!(spares.keep(1, size), Ok(()));
+        }
+    }
+
+    #[test]
+    fn each_request_is_told_once_with_or_without_a_block() {
+        let mut spares = Spares::new();
+        spares.keep('a', SMALLEST).unwrap();
+        let taken = [(); 3].map(|()| spares.take(SMALLEST));
+        assert_eq!(taken, [Some('a'), None, None]);
+        spares.keep('b', SMALLEST).unwrap();
+        for expected in [3, 0] {
+            let [Demand { size, asked, kept }, rest @ ..] = spares.demand();
+            assert_eq!((size, asked, kept), (SMALLEST, expected, 1));
+            assert!(rest.iter().all(|other| other.asked == 0));
         }
     }
 

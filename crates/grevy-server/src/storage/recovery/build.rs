@@ -1,8 +1,6 @@
 //! Recovers a state with two threads: one reads and decodes the files, the other builds the tree.
 //! Allocations go back to the thread that made them, so neither waits for the allocator.
 
-pub(super) mod heap;
-
 use crate::budget::Budget;
 use grevy_proto::txn::TxnEntry;
 use grevy_proto::{Decode, Zxid};
@@ -11,7 +9,6 @@ use grevy_storage::{Recover, Rejected};
 use grevy_tree::loader::{Batch, BodyDecoder, Builder, Decoded};
 use grevy_tree::{LoadError, Replay, Tree, TreeConfig};
 use grevy_zab::LogEntry;
-use heap::Heap;
 use std::collections::VecDeque;
 use std::io;
 use std::sync::mpsc::{self, Receiver, Sender, SyncSender};
@@ -67,13 +64,8 @@ pub(super) fn build<T: Send>(
                 (read, loaded, recent)
             })?;
         let mut state = State::None;
-        let mut heap = None;
         for work in works {
-            if matches!(work, Work::Large) && heap.is_none() {
-                heap = Heap::begin();
-            }
             let rest = state.take(work, &tree);
-            heap.iter_mut().for_each(Heap::follow);
             // An error means that the reader has ended.
             let _ = used.send(rest);
         }
@@ -96,8 +88,6 @@ pub(super) fn build<T: Send>(
 enum Work {
     /// Starts a tree, empty or from the snapshot with this zxid.
     Begin(Option<(Zxid, Verdict)>),
-    /// Says that the snapshot is large.
-    Large,
     Body(Batch),
     Txns(Vec<TxnEntry<'static>>),
 }
@@ -135,7 +125,6 @@ impl State {
                     None => Self::Loaded(Box::new(Replay::new(Tree::new(config.clone())))),
                 };
             }
-            Work::Large => {}
             Work::Body(mut batch) => {
                 self.body(&mut batch);
                 used.batch = Some(batch);
@@ -314,9 +303,6 @@ impl Recover for Reading {
     fn snapshot_len(&mut self, len: u64) {
         if let Part::Body(decoder, _) = &mut self.part {
             decoder.expect(len);
-        }
-        if len >= heap::LARGE {
-            self.send(Work::Large);
         }
     }
 
