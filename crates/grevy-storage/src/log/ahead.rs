@@ -28,6 +28,8 @@ const MOST_FINISHED: usize = 4;
 /// the history is about to change.
 pub(super) struct Ahead {
     work: Arc<Mutex<Work>>,
+    /// The logs that an [`Upkeep`] shortens. They have a lock of their own, because the next log is taken just then.
+    shortened: Arc<Mutex<Vec<Finished>>>,
     /// Most bytes of a prepared file; 0: none are prepared.
     most: u64,
     need: Need,
@@ -39,13 +41,15 @@ pub(super) struct Ahead {
 }
 
 /// The work on files that the log's thread does not write to. Belongs to a thread of its own.
-pub struct Upkeep(Arc<Mutex<Work>>);
+pub struct Upkeep {
+    work: Arc<Mutex<Work>>,
+    shortened: Arc<Mutex<Vec<Finished>>>,
+}
 
 struct Work {
     disk: Arc<dyn Disk>,
     next: PathBuf,
     state: Next,
-    finished: Vec<Finished>,
     /// Whether there is an [`Upkeep`].
     is_tended: bool,
 }
@@ -85,11 +89,11 @@ impl Ahead {
             disk,
             next: dir.join(NEXT),
             state: Next::None,
-            finished: Vec::new(),
             is_tended: false,
         };
         Self {
             work: Arc::new(Mutex::new(work)),
+            shortened: Arc::default(),
             most,
             need: Need::new(most, ends),
             written: 0,
@@ -143,7 +147,7 @@ impl Ahead {
         let mut finished = std::mem::take(&mut self.finished);
         let begun = match self.try_lock() {
             Some(mut work) if !work.is_tended => {
-                work.finished.append(&mut finished);
+                lock(&self.shortened).append(&mut finished);
                 if asks {
                     work.state = Next::Wanted(len);
                 }
@@ -154,7 +158,10 @@ impl Ahead {
         };
         self.finished = finished;
         self.is_asked |= asks && begun;
-        begun.then(|| Upkeep(self.work.clone()))
+        begun.then(|| Upkeep {
+            work: self.work.clone(),
+            shortened: self.shortened.clone(),
+        })
     }
 
     /// Deletes the next file, because the disk is full or the log ends. Returns whether there was one.
@@ -166,7 +173,7 @@ impl Ahead {
     /// Leaves the zeros of finished logs, because some may be gone on with.
     pub(super) fn leave_finished(&mut self) {
         self.finished.clear();
-        lock(&self.work).finished.clear();
+        lock(&self.shortened).clear();
     }
 
     fn try_lock(&self) -> Option<MutexGuard<'_, Work>> {
@@ -181,16 +188,15 @@ impl Ahead {
 impl Drop for Ahead {
     /// Leaves all files as they are, because the log may be opened again and go on with any of them.
     fn drop(&mut self) {
-        let mut work = lock(&self.work);
-        work.finished.clear();
-        work.state = Next::None;
+        self.leave_finished();
+        lock(&self.work).state = Next::None;
     }
 }
 
 impl Upkeep {
     /// Lets the next log take no more than so many bytes. Too few for it: none is prepared.
     pub fn limit(&self, bytes: u64) {
-        let mut work = lock(&self.0);
+        let mut work = lock(&self.work);
         if let Next::Wanted(len) = &mut work.state {
             *len = (*len).min(bytes - bytes % BLOCK as u64);
         }
@@ -198,11 +204,10 @@ impl Upkeep {
 
     /// Does a small part of the work. Returns whether there is more.
     pub fn step(&self) -> bool {
-        let mut work = lock(&self.0);
-        if !work.finished.is_empty() {
-            work.shorten();
+        if self.shorten() {
             return true;
         }
+        let mut work = lock(&self.work);
         match work.grow() {
             Ok(is_growing) => is_growing,
             Err(_) => {
@@ -212,11 +217,24 @@ impl Upkeep {
             }
         }
     }
+
+    /// Cuts zeros off the end of a finished log, if there is one. A crash may bring them back, which does no harm.
+    fn shorten(&self) -> bool {
+        let mut logs = lock(&self.shortened);
+        let Some(log) = logs.last_mut() else {
+            return false;
+        };
+        log.len = log.len.saturating_sub(CUT).max(log.end);
+        if log.file.set_len(log.len).is_err() || log.len == log.end {
+            logs.pop();
+        }
+        true
+    }
 }
 
 impl Drop for Upkeep {
     fn drop(&mut self) {
-        let mut work = lock(&self.0);
+        let mut work = lock(&self.work);
         work.is_tended = false;
         // Nobody has begun, perhaps for lack of a thread. The log after the next one is asked for again.
         if matches!(work.state, Next::Wanted(_)) {
@@ -226,17 +244,6 @@ impl Drop for Upkeep {
 }
 
 impl Work {
-    /// Cuts zeros off the end of a finished log. A crash may bring them back, which does no harm.
-    fn shorten(&mut self) {
-        let Some(log) = self.finished.last_mut() else {
-            return;
-        };
-        log.len = log.len.saturating_sub(CUT).max(log.end);
-        if log.file.set_len(log.len).is_err() || log.len == log.end {
-            self.finished.pop();
-        }
-    }
-
     /// Writes the next part of the next log. Returns whether another one follows.
     fn grow(&mut self) -> Result<bool, DiskError> {
         match &mut self.state {
@@ -287,6 +294,63 @@ impl Work {
     }
 }
 
-fn lock(work: &Mutex<Work>) -> MutexGuard<'_, Work> {
-    work.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::MemDisk;
+    use std::sync::Barrier;
+
+    /// A finished log that meets another thread twice while it is shortened.
+    struct Slow(Arc<Barrier>);
+
+    impl File for Slow {
+        fn set_len(&self, _: u64) -> Result<(), DiskError> {
+            self.0.wait();
+            self.0.wait();
+            Ok(())
+        }
+
+        fn len(&self) -> Result<u64, DiskError> {
+            unreachable!("the file is only shortened")
+        }
+
+        fn read_at(&self, _: &mut [u8], _: u64) -> Result<usize, DiskError> {
+            unreachable!("the file is only shortened")
+        }
+
+        fn write_at(&self, _: &[u8], _: u64) -> Result<(), DiskError> {
+            unreachable!("the file is only shortened")
+        }
+
+        fn sync(&self) -> Result<(), DiskError> {
+            unreachable!("the file is only shortened")
+        }
+    }
+
+    #[test]
+    fn the_prepared_log_is_taken_while_the_last_one_is_shortened() {
+        let (disk, dir) = (MemDisk::new().shared(), Path::new("/zk"));
+        disk.create_dir(dir).unwrap();
+        let options = LogOptions {
+            prepare: 64 << 10,
+            ..LogOptions::default()
+        };
+        let mut ahead = Ahead::new(disk, dir, &options, &[]);
+        ahead.wrote(4096);
+        let upkeep = ahead.upkeep().unwrap();
+        while upkeep.step() {}
+        drop(upkeep);
+        let meeting = Arc::new(Barrier::new(2));
+        ahead.finish(Box::new(Slow(meeting.clone())), 4096, 64 << 10);
+        let upkeep = ahead.upkeep().unwrap();
+        let shortening = std::thread::spawn(move || upkeep.step());
+        meeting.wait();
+        let taken = ahead.take(&dir.join("log.7"));
+        meeting.wait();
+        assert!(shortening.join().unwrap() && taken.is_some());
+    }
 }
