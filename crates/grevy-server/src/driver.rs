@@ -127,7 +127,7 @@ impl Driver {
             metrics.looking.add(1);
         }
         node.hold_for_drafts(drafts::LEAST);
-        let pulse = Pulse::default();
+        let pulse = load.slowest.pulse.clone();
         let ensemble = EnsembleWatch::new(clock.time()).with_pulse(pulse.clone(), node_config.tick);
         let watches = WatchTable::new(tree.config().hash_seed);
         Self {

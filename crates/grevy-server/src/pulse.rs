@@ -48,6 +48,12 @@ impl Pulse {
         self.has_stood_still(now, Duration::ZERO)
     }
 
+    /// Whether a pause lies in the time that has `lasted` until now.
+    pub(crate) fn has_stood_still_within(&self, now: Time, lasted: Duration) -> bool {
+        let earlier = lasted.checked_sub(STILL);
+        earlier.is_some_and(|earlier| self.has_stood_still(now, earlier))
+    }
+
     /// Whether a pause has ended a moment ago, or up to `earlier` before that.
     pub(crate) fn has_stood_still(&self, now: Time, earlier: Duration) -> bool {
         let beats = self.0.lock();
@@ -64,6 +70,17 @@ mod tests {
 
     fn at(millis: u64) -> Time {
         Time(millis * 1000)
+    }
+
+    #[test]
+    fn only_a_time_that_reaches_back_to_a_pause_includes_it() {
+        let pulse = Pulse::default();
+        for millis in [5000, 9000, 9800, 10_600, 11_400] {
+            pulse.beat(at(millis));
+        }
+        let includes =
+            |lasted| pulse.has_stood_still_within(at(11_500), Duration::from_millis(lasted));
+        assert_eq!([500, 2000, 7000].map(includes), [false, false, true]);
     }
 
     #[test]

@@ -16,6 +16,8 @@ const LINES: u64 = 20;
 const FURTHER_LINES: u64 = 3;
 /// Words behind which a number makes another kind of line.
 const NAMING: [&str; 2] = ["server", "epoch"];
+/// A part of the names of unfinished snapshots. Each attempt has another name.
+const UNFINISHED: &str = "/grevy.snapshot.";
 const PERIOD: Duration = Duration::from_secs(60);
 /// Most kinds of lines that are counted. Lines of further kinds are written.
 const MOST_KINDS: usize = 256;
@@ -129,7 +131,8 @@ fn kind(text: &str) -> String {
     let mut is_name_next = false;
     let stays = |word: &&str| {
         let is_name = std::mem::replace(&mut is_name_next, NAMING.contains(&word.trim_end()));
-        is_name || word.contains('/') || !word.contains(|it: char| it.is_ascii_digit())
+        let is_path = word.contains('/') && !word.contains(UNFINISHED);
+        is_name || is_path || !word.contains(|it: char| it.is_ascii_digit())
     };
     text.split_inclusive(' ').filter(stays).collect()
 }
@@ -171,6 +174,13 @@ mod tests {
         };
         assert_eq!(line(1, 1, 1), line(1, 1, 2));
         assert!(line(1, 1, 1) != line(2, 1, 1) && line(1, 1, 1) != line(1, 2, 1));
+    }
+
+    #[test]
+    fn lines_about_failed_attempts_at_a_snapshot_are_alike() {
+        let (mut counts, now) = (Counts(BTreeMap::new()), Instant::now());
+        let line = |zxid| format!("cannot write /data/grevy.snapshot.1{zxid:x}: the disk is full");
+        assert_eq!(written(&mut counts, now, line), 20);
     }
 
     #[test]

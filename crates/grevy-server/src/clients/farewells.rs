@@ -16,15 +16,15 @@ use tracing::info;
 /// How many lines of a kind are written in each period.
 const LINES: u64 = 10;
 const PERIOD: Duration = Duration::from_secs(60);
-/// Most addresses to remember for sessions without a connection.
-const MAX_ADDRESSES: usize = 10_000;
+/// Number of the latest addresses that are certainly remembered for sessions without a connection. Up to twice as many are kept.
+const MAX_ADDRESSES: usize = 25_000;
 
 /// Writes or counts the lines about clients that go.
 #[derive(Debug, Default)]
 pub struct Farewells {
     kinds: Mutex<HashMap<Kind, Count>>,
-    /// Last address of each client whose session has no connection now.
-    addresses: Mutex<HashMap<SessionId, SocketAddr>>,
+    /// Last address of each client whose session has no connection now: the newer ones, and the older ones.
+    addresses: Mutex<[HashMap<SessionId, SocketAddr>; 2]>,
 }
 
 /// A session that has expired.
@@ -94,17 +94,18 @@ impl Farewells {
 
     /// Notes the client's address when a connection ends but its session may go on.
     pub fn remember(&self, session: SessionId, peer: SocketAddr) {
-        let mut addresses = self.addresses.lock();
-        if addresses.len() >= MAX_ADDRESSES {
-            // Most of these sessions have gone on elsewhere.
-            addresses.clear();
+        let [newer, older] = &mut *self.addresses.lock();
+        if newer.len() >= MAX_ADDRESSES {
+            // Most of the older sessions have gone on elsewhere.
+            *older = std::mem::take(newer);
         }
-        addresses.insert(session, peer);
+        newer.insert(session, peer);
     }
 
     /// The last address of the session's client, if it has no connection now.
     pub fn take_address(&self, session: SessionId) -> Option<SocketAddr> {
-        self.addresses.lock().remove(&session)
+        let [newer, older] = &mut *self.addresses.lock();
+        newer.remove(&session).or(older.remove(&session))
     }
 
     fn is_news(&self, kind: Kind, line: &str, now: Instant) -> bool {
@@ -163,12 +164,12 @@ mod tests {
     fn addresses_are_remembered_for_a_bounded_number_of_sessions() {
         let farewells = Farewells::default();
         let peer = SocketAddr::from(([10, 0, 0, 1], 4711));
-        for number in 0..=MAX_ADDRESSES as i64 {
+        let most = MAX_ADDRESSES as i64;
+        for number in 0..=2 * most {
             farewells.remember(SessionId(number), peer);
         }
-        let last = SessionId(MAX_ADDRESSES as i64);
-        assert_eq!(farewells.take_address(last), Some(peer));
-        assert_eq!(farewells.take_address(last), None);
-        assert!(farewells.addresses.lock().is_empty());
+        let taken =
+            [0, most, most, 2 * most, 2 * most].map(|it| farewells.take_address(SessionId(it)));
+        assert_eq!(taken, [None, Some(peer), None, Some(peer), None]);
     }
 }

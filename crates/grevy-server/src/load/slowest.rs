@@ -2,6 +2,7 @@
 
 use super::stages::Spent;
 use crate::printable::printable;
+use crate::pulse::Pulse;
 use grevy_node::Time;
 use grevy_node::connection::notebook::Note;
 use grevy_proto::SessionId;
@@ -87,6 +88,8 @@ pub struct Slowest {
     /// Faster requests need not be looked at, in µs.
     floor: AtomicU64,
     kept: Mutex<Kept>,
+    /// Tells of pauses of this server, for which no disk or quorum is to blame.
+    pub(crate) pulse: Pulse,
 }
 
 #[derive(Debug, Default)]
@@ -100,8 +103,8 @@ struct Kept {
 struct Minute {
     since: Time,
     count: u64,
-    /// The slowest request without a line of its own.
-    slowest_more: Option<Slow>,
+    /// The time in µs and the text of the slowest request without a line of its own.
+    slowest_more: Option<(u64, String)>,
 }
 
 impl Slowest {
@@ -112,6 +115,7 @@ impl Slowest {
             logged,
             floor: AtomicU64::new(LEAST.min(logged)),
             kept: Mutex::default(),
+            pulse: Pulse::default(),
         }
     }
 
@@ -126,8 +130,12 @@ impl Slowest {
             return false;
         }
         let is_logged = slow.micros() >= self.logged;
+        let took = Duration::from_micros(slow.micros());
+        let has_paused = is_logged && self.pulse.has_stood_still_within(slow.at, took);
         let mut kept = self.kept.lock();
-        let line = is_logged.then(|| kept.minute.add(&slow)).flatten();
+        let line = is_logged
+            .then(|| kept.minute.add(&slow, has_paused))
+            .flatten();
         kept.slowest.push(slow);
         if kept.slowest.len() > KEPT {
             let fastest = (0..kept.slowest.len()).min_by_key(|at| kept.slowest[*at].micros());
@@ -175,17 +183,21 @@ impl Slowest {
 
 impl Minute {
     /// Returns the line for a request, unless there were many in this minute.
-    fn add(&mut self, slow: &Slow) -> Option<String> {
+    fn add(&mut self, slow: &Slow, has_paused: bool) -> Option<String> {
+        let line = || match has_paused {
+            true => format!("{slow}; this server stood still meanwhile"),
+            false => slow.to_string(),
+        };
         if self.count == 0 {
             self.since = slow.at;
         }
         self.count += 1;
         if self.count <= LINES {
-            return Some(slow.to_string());
+            return Some(line());
         }
-        let before = self.slowest_more.as_ref().map_or(0, Slow::micros);
+        let before = self.slowest_more.as_ref().map_or(0, |(micros, _)| *micros);
         if slow.micros() > before {
-            self.slowest_more = Some(slow.clone());
+            self.slowest_more = Some((slow.micros(), line()));
         }
         None
     }
@@ -200,7 +212,7 @@ impl Minute {
             ..
         } = std::mem::take(self);
         let more = count.saturating_sub(LINES);
-        let slowest = slowest_more?;
+        let (_, slowest) = slowest_more?;
         let seconds = MINUTE.as_secs();
         Some(format!(
             "{more} more slow requests in the last {seconds} s; the slowest: {slowest}"
@@ -268,9 +280,24 @@ mod tests {
     }
 
     #[test]
+    fn a_request_that_was_slow_during_a_pause_of_the_server_says_so() {
+        for (beat, has_paused) in [(1, true), (4, false)] {
+            let slowest = Slowest::new(Some(Duration::from_secs(1)));
+            slowest.pulse.beat(Time(beat * 1_000_000));
+            (0..=LINES).for_each(|_| _ = slowest.add(slow(4, 3000)));
+            let sum = slowest.kept.lock().minute.sum_up(Time(99_000_000)).unwrap();
+            assert_eq!(
+                sum.ends_with("; this server stood still meanwhile"),
+                has_paused,
+                "{sum}"
+            );
+        }
+    }
+
+    #[test]
     fn a_minute_has_few_lines_and_a_sum() {
         let mut minute = Minute::default();
-        let lines = (0..500).filter_map(|n| minute.add(&slow(1, 1000 + n)));
+        let lines = (0..500).filter_map(|n| minute.add(&slow(1, 1000 + n), false));
         assert_eq!(lines.count(), 10);
         assert_eq!(minute.sum_up(Time(60_000_000)), None);
         let sum = minute.sum_up(Time(61_000_000)).unwrap_or_default();
@@ -278,6 +305,6 @@ mod tests {
             "490 more slow requests in the last 60 s; the slowest: setData /a\\nb took 1499 ms";
         assert!(sum.starts_with(begin), "{sum}");
         assert_eq!(minute.sum_up(Time(200_000_000)), None);
-        assert!(minute.add(&slow(200, 1000)).is_some());
+        assert!(minute.add(&slow(200, 1000), false).is_some());
     }
 }
