@@ -54,6 +54,11 @@ impl<T> FairLine<T> {
         self.jobs.insert((0, self.joined), (job, 0));
     }
 
+    /// Removes the jobs that do not stay.
+    pub fn retain(&mut self, mut stays: impl FnMut(&T) -> bool) {
+        self.jobs.retain(|_, (job, _)| stays(job));
+    }
+
     /// Takes the next job.
     pub fn pop(&mut self) -> Option<T> {
         let ((place, _), (job, size)) = self.jobs.pop_first()?;

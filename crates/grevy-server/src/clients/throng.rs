@@ -68,6 +68,10 @@ impl Line {
         };
         let (id, due) = self.waiting.remove(&number)?;
         self.due.remove(&(due, number));
+        // In a lasting overload, all leave because they are due.
+        if self.order.len() > 2 * self.waiting.len() {
+            self.order.retain(|it| self.waiting.contains_key(it));
+        }
         Some(id)
     }
 }
@@ -186,6 +190,18 @@ mod tests {
             throng.wait(ClientId(1), 25, never()) && throng.wait(ClientId(2), 25, Instant::now())
         );
         assert_eq!([(); 2].map(|()| throng.let_in()), [Some(ClientId(2)), None]);
+    }
+
+    #[test]
+    fn clients_that_leave_because_they_are_due_do_not_make_the_line_grow() {
+        let mut line = Line::default();
+        line.push(ClientId(0), 25, never());
+        for id in (1..1000).map(ClientId) {
+            line.push(id, 25, Instant::now());
+            assert_eq!(line.pop(false), Some(id));
+        }
+        assert!(line.order.len() <= 2);
+        assert_eq!(line.pop(true), Some(ClientId(0)));
     }
 
     #[test]
