@@ -8,10 +8,13 @@ use grevy_tree::WatcherId;
 use grevy_tree::watch::WatchedPaths;
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;
+use std::time::{Duration, Instant};
 
 /// A report needs about this many bytes for each watch, and this many copies of each path that it lists.
 const LISTED: u64 = 128;
 const COPIES: u64 = 3;
+/// The system cannot keep to shorter rests.
+const SHORTEST_REST: Duration = Duration::from_micros(100);
 
 /// Watched paths with their watchers.
 type Copied = BTreeMap<String, Vec<WatcherId>>;
@@ -156,16 +159,22 @@ fn copy(parts: &Parts) -> Copied {
     all
 }
 
-/// Looks at all watched paths. Others have their turn with the tree after some of them.
+/// Looks at all watched paths, and rests half of the time. Otherwise, a request that sets many watches would wait for each
+/// of its turns at the lock, and all writes behind that request.
 fn look(parts: &Parts, mut see: impl FnMut(WatchedPaths<'_>)) {
-    let mut place = 0;
+    let (mut place, mut worked) = (0, Duration::ZERO);
     loop {
-        let _tree = parts.tree.read();
-        let seen = parts
-            .watches
-            .with(|table| table.report_from(&mut place).map(&mut see));
-        if seen.is_none() {
-            return;
+        let tree = parts.tree.read();
+        let took = parts.watches.with(|table| {
+            let start = Instant::now();
+            table.report_from(&mut place).map(&mut see)?;
+            Some(start.elapsed())
+        });
+        drop(tree);
+        let Some(took) = took else { return };
+        worked += took;
+        if worked >= SHORTEST_REST {
+            std::thread::sleep(std::mem::take(&mut worked));
         }
     }
 }
