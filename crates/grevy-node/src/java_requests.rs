@@ -19,7 +19,7 @@ use core::time::Duration;
 use grevy_proto::quorum::Forwarded;
 use grevy_proto::{OpCode, SessionId, Zxid};
 use grevy_tree::Tree;
-use grevy_zab::LinkId;
+use grevy_zab::{LinkId, Surplus};
 
 /// [Cost](effort::cost) of one server's writes under way from which on further ones wait: 2 MiB of data, or 512 KiB of multis.
 pub(crate) const ROOM: usize = 32 << 20;
@@ -54,7 +54,11 @@ impl Waiting {
 
 /// The lines of all Java servers that have forwarded something to this leader.
 #[derive(Debug, Default)]
-pub(crate) struct JavaRequests(BTreeMap<LinkId, Line>);
+pub(crate) struct JavaRequests {
+    lines: BTreeMap<LinkId, Line>,
+    /// Requests of links that have ended, until they are freed.
+    pub discarded: Surplus,
+}
 
 #[derive(Debug, Default)]
 struct Line {
@@ -87,7 +91,7 @@ impl Line {
 impl JavaRequests {
     /// Frees the room of the writes up to `applied`.
     pub fn applied(&mut self, applied: Zxid) {
-        for line in self.0.values_mut() {
+        for line in self.lines.values_mut() {
             let done = line.under_way.partition_point(|(zxid, _)| *zxid <= applied);
             let costs = line.under_way.drain(..done).map(|(_, cost)| cost);
             line.cost -= costs.sum::<usize>();
@@ -96,7 +100,7 @@ impl JavaRequests {
 
     /// Notes that a session comes back from another server to the one behind `link`.
     pub fn came_back(&mut self, link: LinkId, session: SessionId) {
-        let line = self.0.get_mut(&link);
+        let line = self.lines.get_mut(&link);
         let waiting = line.into_iter().flat_map(|line| &mut line.waiting);
         for it in waiting.filter(|it| it.request.session == session) {
             it.is_left = !it.is(OpCode::CreateSession) && !it.is(OpCode::Sync);
@@ -105,13 +109,27 @@ impl JavaRequests {
 
     /// Whether the opening of a session waits in line, as after the upgrade of a local session.
     pub fn opens(&self, link: LinkId, session: SessionId) -> bool {
-        let mut waiting = self.0.get(&link).into_iter().flat_map(|line| &line.waiting);
+        let mut waiting = self
+            .lines
+            .get(&link)
+            .into_iter()
+            .flat_map(|line| &line.waiting);
         waiting.any(|it| it.request.session == session && it.is(OpCode::CreateSession))
     }
 
     /// Forgets the line of a link that has ended.
     pub fn forget(&mut self, link: LinkId) {
-        self.0.remove(&link);
+        if let Some(line) = self.lines.remove(&link) {
+            self.discarded
+                .discard(line.waiting, |it| it.request.record.len());
+        }
+    }
+
+    /// Forgets all lines, because this server no longer leads.
+    pub fn forget_all(&mut self) {
+        while let Some(&link) = self.lines.keys().next() {
+            self.forget(link);
+        }
     }
 }
 
@@ -130,14 +148,14 @@ impl Node {
         link: LinkId,
         request: Box<Forwarded>,
     ) {
-        let line = self.java_requests.0.entry(link).or_default();
+        let line = self.java_requests.lines.entry(link).or_default();
         line.push(request);
         self.advance_line(now, tree, link);
     }
 
     /// Counts the sessions as heard whose syncs wait in line. Grevy's first release resumes and reports a session only after a sync.
     pub(crate) fn hear_waiting_syncs(&mut self, now: Time, link: LinkId) {
-        let line = self.java_requests.0.get(&link);
+        let line = self.java_requests.lines.get(&link);
         let waiting = line.into_iter().flat_map(|line| &line.waiting);
         for sync in waiting.filter(|it| it.is(OpCode::Sync)) {
             self.clock.heard(sync.request.session, now);
@@ -146,19 +164,19 @@ impl Node {
 
     /// The time at which a waiting request may go on, unless all wait for writes under way.
     pub(crate) fn java_requests_due(&self) -> Option<Time> {
-        let links = self.java_requests.0.keys();
+        let links = self.java_requests.lines.keys();
         links.filter_map(|link| self.line_due(*link)).min()
     }
 
     /// Handles the waiting requests that may go on.
     pub(crate) fn advance_java_requests(&mut self, now: Now, tree: &Tree) {
-        for link in self.java_requests.0.keys().copied().collect::<Vec<_>>() {
+        for link in self.java_requests.lines.keys().copied().collect::<Vec<_>>() {
             self.advance_line(now, tree, link);
         }
     }
 
     fn line_due(&self, link: LinkId) -> Option<Time> {
-        let line = self.java_requests.0.get(&link)?;
+        let line = self.java_requests.lines.get(&link)?;
         let room = self
             .room_for_java_requests
             .saturating_mul(self.room_for_long_writes / VERY_LONG);
@@ -175,7 +193,7 @@ impl Node {
 
     fn advance_line(&mut self, now: Now, tree: &Tree, link: LinkId) {
         while self.line_due(link).is_some_and(|due| due <= now.time)
-            && let Some(line) = self.java_requests.0.get_mut(&link)
+            && let Some(line) = self.java_requests.lines.get_mut(&link)
             && let Some(waiting) = line.waiting.pop_front()
         {
             let (bytes, effort) = waiting.size();
@@ -207,7 +225,7 @@ impl Node {
             self.handle_request(now, tree, link, &Request::from(*waiting.request), None);
         }
         if self.queued > before
-            && let Some(line) = self.java_requests.0.get_mut(&link)
+            && let Some(line) = self.java_requests.lines.get_mut(&link)
         {
             let cost = effort::by_time(bytes, effort);
             line.under_way.push_back((self.queued, cost));

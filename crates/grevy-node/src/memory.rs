@@ -14,6 +14,7 @@ impl Node {
         let mut surplus = self.peer.take_surplus();
         surplus.take_from(&mut self.queue);
         surplus.take_from(&mut self.outputs);
+        surplus.append(&mut self.java_requests.discarded);
         surplus
     }
 

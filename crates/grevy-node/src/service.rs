@@ -3,7 +3,6 @@
 use crate::clients::Clients;
 use crate::connection::CloseReason;
 use crate::forwarding::Forwarding;
-use crate::java_requests::JavaRequests;
 use crate::link_delay::LinkDelay;
 use crate::node::{ForLearners, Node, Queued, timeouts, written};
 use crate::output::{Output, Service};
@@ -61,7 +60,7 @@ impl Node {
         self.routes.forget_announced();
         self.turns = Turns::default();
         self.forget_held();
-        self.java_requests = JavaRequests::default();
+        self.java_requests.forget_all();
         self.plain_leader = PlainLeader::Unasked;
         self.pace = Pace::default();
         self.link_delay = LinkDelay::default();

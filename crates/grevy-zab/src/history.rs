@@ -56,6 +56,8 @@ pub struct History {
     most_bytes: usize,
     /// Entries after this one must be kept.
     pin: Option<Zxid>,
+    /// Entries that were kept for a learner, and wait to be freed.
+    pub(crate) discarded: Surplus,
 }
 
 impl History {
@@ -70,6 +72,7 @@ impl History {
             limit,
             most_bytes: MAX_HISTORY_BYTES,
             pin: None,
+            discarded: Surplus::default(),
         }
     }
 
@@ -123,7 +126,16 @@ impl History {
     /// Keeps all entries after `zxid` until the next call; `None` keeps none.
     pub fn pin(&mut self, zxid: Option<Zxid>) {
         self.pin = zxid;
-        self.trim();
+        // A pin may have kept a gibibyte. The shorter part of the queue is moved.
+        let count = self.give_up_oldest();
+        let oldest = match count > self.entries.len() / 2 {
+            true => {
+                let rest = self.entries.split_off(count);
+                core::mem::replace(&mut self.entries, rest)
+            }
+            false => self.entries.drain(..count).collect(),
+        };
+        self.discarded.discard_entries(oldest);
     }
 
     /// Keeps at most so many bytes of committed entries from now on.
@@ -140,24 +152,34 @@ impl History {
     /// Gives up the memory that a backlog has needed.
     pub(crate) fn shrink(&mut self, surplus: &mut Surplus) {
         surplus.take_from(&mut self.entries);
+        surplus.append(&mut self.discarded);
     }
 
     fn trim(&mut self) {
+        for _ in 0..self.give_up_oldest() {
+            self.entries.pop_front();
+        }
+    }
+
+    /// Stops counting the entries beyond the limits. Returns their number; the caller must remove them from the front.
+    fn give_up_oldest(&mut self) -> usize {
+        let mut count = 0;
         // The newest committed one stays, however long it is: learners may have to hear of it.
         while self.committed_entries > self.limit
             || (self.committed_bytes > self.most_bytes && self.committed_entries > 1)
         {
-            let Some(first) = self.entries.front() else {
-                return;
+            let Some(first) = self.entries.get(count) else {
+                break;
             };
             if self.committed_entries == 0 || self.pin.is_some_and(|pin| first.zxid > pin) {
-                return;
+                break;
             }
             self.base = first.zxid;
             self.committed_bytes -= first.bytes.len();
             self.committed_entries -= 1;
-            self.entries.pop_front();
+            count += 1;
         }
+        count
     }
 
     /// Returns the transaction after `zxid`, if it is here.
@@ -219,6 +241,7 @@ impl History {
     pub fn restart(&mut self, zxid: Zxid) {
         *self = Self {
             most_bytes: self.most_bytes,
+            discarded: core::mem::take(&mut self.discarded),
             ..Self::new(zxid, self.limit)
         };
     }

@@ -243,7 +243,7 @@ pub(crate) fn introduce_grevy(peer: &mut Peer, now: Time, link: LinkId, server: 
     peer.handle_packet(now, link, Packet::LearnerInfo(info));
 }
 
-fn learner_info(server: i64, epoch: u32) -> LearnerInfo {
+pub(crate) fn learner_info(server: i64, epoch: u32) -> LearnerInfo {
     LearnerInfo {
         observer: false,
         accepted_epoch: Epoch(epoch),

@@ -92,6 +92,31 @@ fn a_leader_that_hears_no_quorum_ends_no_session() {
 }
 
 #[test]
+fn a_leader_that_hears_only_a_joining_voter_ends_no_session() {
+    let (mut cluster, [leader, follower, joiner]) = started(|it| it.sync_limit = 60);
+    cluster.kill(joiner);
+    let [(client, live), (_, dead)] = [(); 2].map(|()| open(&mut cluster, leader, 2));
+    cluster.disconnect(leader, client);
+    cluster.stuck.insert(joiner);
+    cluster.start(joiner);
+    cluster.run_within("its link", TICK, |it| it.linked(leader).contains(&joiner));
+    cluster.held_up.insert((follower, leader));
+    for _ in 0..32 {
+        cluster.flow_with(leader, joiner);
+        cluster.run_for(TICK / 4);
+    }
+    assert!(cluster.serves(leader) && !cluster.serves(joiner));
+    cluster.stuck.clear();
+    cluster.run_within("the join", TICK, |it| it.serves(joiner));
+    cluster.run_for(TICK / 2);
+    let client = cluster.resume(joiner, live);
+    cluster.finish_all();
+    assert_eq!(cluster.session(joiner, client), Some(live));
+    cluster.run_for(2 * TICK);
+    assert!(!cluster.knows_session(leader, dead));
+}
+
+#[test]
 fn a_server_that_was_cut_off_holds_its_clients_only_briefly() {
     for leads in [false, true] {
         let (mut cluster, [leader, follower, _]) = started(|it| it.sync_limit = 60);

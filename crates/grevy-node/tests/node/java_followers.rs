@@ -65,6 +65,21 @@ impl Flooded {
 }
 
 #[test]
+fn the_requests_of_a_follower_that_dies_are_freed_outside_the_node() {
+    let mut it = Flooded::new(1);
+    for (dies, has_surplus) in [(false, false), (true, true)] {
+        if dies {
+            it.cluster.kill(it.java);
+            it.cluster.finish_all();
+        }
+        it.cluster.call(it.leader, |node, _, _, _| {
+            assert_eq!(!node.take_surplus().is_empty(), has_surplus);
+            assert!(node.take_surplus().is_empty());
+        });
+    }
+}
+
+#[test]
 fn only_the_first_requests_of_a_flood_are_decided_at_once() {
     let mut it = Flooded::new(1);
     assert_eq!(it.cluster.node(it.leader).outstanding(), 3);

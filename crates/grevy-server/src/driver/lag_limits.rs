@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_millis(500);
+/// Longest wait for the node. The surplus may be large, and counts for no limit.
+const PATIENCE: Duration = Duration::from_millis(10);
 
 impl Driver {
     /// Follows the size of the tree until the server stops.
@@ -25,9 +27,10 @@ impl Driver {
         }
     }
 
-    /// Does nothing while the node is busy.
+    /// Does nothing while the node is busy for long.
     fn free_surplus(&self) {
-        let surplus = self.node.try_lock().map(|mut node| node.take_surplus());
+        let node = self.node.try_lock_for(PATIENCE);
+        let surplus = node.map(|mut node| node.take_surplus());
         if let Some(surplus) = surplus.filter(|it| !it.is_empty()) {
             tokio::task::spawn_blocking(move || drop(surplus));
         }

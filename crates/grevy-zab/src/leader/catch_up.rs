@@ -3,7 +3,7 @@
 //! These may be many megabytes, so they are sent in slices. The history keeps everything that is
 //! committed meanwhile. Each slice grows by as much, so that the learner catches up under any load.
 
-use super::progress::{Stage, Transfer};
+use super::progress::{Progress, Stage, Transfer};
 use super::synchronise::send_committed;
 use super::{Leader, Snapshotting};
 use crate::common::Common;
@@ -55,8 +55,8 @@ impl Leader {
         entries: Option<Vec<LogEntry>>,
     ) {
         let learner = self.links.get(&link).map(|it| (it.stage, it.came_with));
+        let mut entries = entries.unwrap_or_default();
         if let Some((Stage::WaitsForLog { after, .. }, last)) = learner {
-            let entries = entries.unwrap_or_default();
             match end_of(&entries, after).filter(|end| *end >= common.history.base()) {
                 Some(_) if self.spares(common, link, after, &entries) => {}
                 Some(end) => {
@@ -65,15 +65,16 @@ impl Leader {
                         false => Packet::Diff(self.agreed_end(common)),
                     };
                     common.send(link, opening);
-                    self.begin_slices(common, now, link, entries, end);
+                    self.begin_slices(common, now, link, core::mem::take(&mut entries), end);
                 }
-                None if self.begin_transfer(common, link, Transfer::Snapshot) => {
+                None if self.begin_transfer(common, now, link, Transfer::Snapshot) => {
                     self.order_snapshot(common, link);
                 }
                 None => {}
             }
             self.send_readable(common, now);
         }
+        common.history.discarded.discard_entries(entries);
         self.pin_history(common);
     }
 
@@ -123,14 +124,19 @@ impl Leader {
 
     /// Sends a slice if the learner is catching up. With the last one, registers it for new transactions.
     fn send_slice(&mut self, common: &mut Common, now: Time, link: LinkId) {
+        let shares = |it: &&Progress| it.observer && matches!(it.stage, Stage::CatchesUp { .. });
+        let observers = self.links.values().filter(shares).count();
         let Some(progress) = self.links.get_mut(&link) else {
             return;
         };
         let Stage::CatchesUp { until } = progress.stage else {
             return;
         };
+        // Observers may come back by the dozen, and one call serves them all.
+        let sharers = if progress.observer { observers } else { 1 };
         let backlog = &mut progress.backlog;
-        let gain = slice_len(backlog, SLICE.min(2 * common.history.limit()));
+        let most = SLICE.min(2 * common.history.limit()) / sharers;
+        let gain = slice_len(backlog, most, SLICE_BYTES.div_ceil(sharers));
         if gain == backlog.len() {
             let rest = Vec::from(core::mem::take(backlog));
             return self.send_history(common, now, link, until, &rest);
@@ -147,11 +153,11 @@ impl Leader {
     }
 }
 
-/// Returns how many of the first entries make a slice of at most `most`. That is at least one, if there is any.
-fn slice_len(entries: &VecDeque<LogEntry>, most: usize) -> usize {
+/// Returns how many of the first entries make a slice within both limits. That is at least one, if there is any.
+fn slice_len(entries: &VecDeque<LogEntry>, most: usize, most_bytes: usize) -> usize {
     let mut bytes = 0;
     let fitting = entries.iter().take(most.max(1)).take_while(|entry| {
-        let has_room = bytes < SLICE_BYTES;
+        let has_room = bytes < most_bytes;
         bytes += entry.bytes.len();
         has_room
     });

@@ -15,10 +15,10 @@ use grevy_proto::quorum::LearnerInfo;
 use grevy_proto::{Epoch, ServerId};
 
 /// How often in a row a server may come back while this end still has a connection with it. More
-/// often within `initLimit` means two servers with one id, which would replace each other for ever.
+/// often within [`Common::idle_init`] means two servers with one id, which would replace each other for ever.
 const MAX_RETURNS: u32 = 3;
-/// Time without progress after which even a long transfer gives way to such a server.
-const STUCK: Duration = Duration::from_secs(20);
+/// Time without progress after which even a long transfer gives way to such a server, or to another observer.
+pub(super) const STUCK: Duration = Duration::from_secs(20);
 /// Most epochs that a leader skips for a voter. More point to a damaged file, and epochs can run out.
 const MOST_FAILED_EPOCHS: u32 = 1000;
 /// Time between two warnings about the same server.
@@ -211,7 +211,7 @@ impl Leader {
         };
         if self
             .introductions
-            .comes_back(now, server, common.timing.init)
+            .comes_back(now, server, common.idle_init())
             || self.links.get(&earlier).is_some_and(is_stale)
         {
             self.hang_up(common, earlier, "the server has connected again");

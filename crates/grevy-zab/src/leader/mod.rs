@@ -329,10 +329,13 @@ impl Leader {
     /// leader: its disk may be gone, too, and a leader without a living quorum would lose its role
     /// at once. It counts again after it has come back and acknowledged NEWLEADER anew. Its promise
     /// of the epoch still counts, because nobody makes that twice.
-    pub fn link_lost(&mut self, link: LinkId) {
-        let lost = self.links.remove(&link).and_then(|learner| learner.server);
+    pub fn link_lost(&mut self, common: &mut Common, link: LinkId) {
+        let Some(lost) = self.links.remove(&link) else {
+            return;
+        };
+        common.history.discarded.discard_entries(lost.backlog);
         if self.phase == Phase::Synchronisation
-            && let Some(server) = lost
+            && let Some(server) = lost.server
         {
             self.support.remove(&server);
         }
@@ -376,7 +379,7 @@ impl Leader {
 
     /// Ends a learner's connection.
     pub fn hang_up(&mut self, common: &mut Common, link: LinkId, why: &str) {
-        self.link_lost(link);
+        self.link_lost(common, link);
         common.hang_up(link, why);
     }
 
@@ -617,11 +620,16 @@ impl Leader {
         self.check_quorum(common, now)
     }
 
-    /// Whether a quorum has been heard within the last three intervals of pings.
+    /// Whether a quorum that can commit has been heard lately. A voter that still gets its data commits nothing, and serves nobody.
     pub fn hears_quorum(&self, common: &Common, now: Time) -> bool {
+        self.hears_quorum_from(Stage::Synchronised, common, now)
+    }
+
+    /// Whether a quorum has been heard within the last three intervals of pings. Learners count from `stage` on.
+    fn hears_quorum_from(&self, stage: Stage, common: &Common, now: Time) -> bool {
         let least = now.before(common.silence().min(common.ping_interval() * 3));
         let is_heard = |server| {
-            let mut links = self.links.values();
+            let mut links = self.links.values().filter(|it| it.stage >= stage);
             server == common.me || links.any(|it| it.server == Some(server) && it.heard_at >= least)
         };
         common.members.committed().quorum.is_quorum(is_heard)
@@ -629,7 +637,7 @@ impl Leader {
 
     /// Counts the living voters at once if a quorum has been silent. The others are about to elect another leader.
     pub fn check_if_silent(&mut self, common: &Common, now: Time) {
-        if self.is_established() && !self.hears_quorum(common, now) {
+        if self.is_established() && !self.hears_quorum_from(Stage::Connected, common, now) {
             (self.next_ping, self.checks_next) = (now, true);
         }
     }
@@ -690,7 +698,8 @@ impl Leader {
     /// Ends all connections.
     pub fn end(mut self, common: &mut Common, why: &str) {
         common.history.pin(None);
-        while let Some((link, _)) = self.links.pop_first() {
+        while let Some((link, learner)) = self.links.pop_first() {
+            common.history.discarded.discard_entries(learner.backlog);
             common.hang_up(link, why);
         }
     }

@@ -5,6 +5,7 @@
 //! (ZOOKEEPER-3104, -4394): committed transactions as pairs of PROPOSAL and COMMIT, then NEWLEADER,
 //! then outstanding ones.
 
+use super::introduce::STUCK;
 use super::plan::{Plan, plan};
 use super::progress::{Stage, Transfer};
 use super::{Leader, Mode, Phase, Snapshotting};
@@ -76,7 +77,7 @@ impl Leader {
             Plan::Snapshot => Transfer::Snapshot,
             _ => Transfer::Diff,
         };
-        if !self.begin_transfer(common, link, transfer) {
+        if !self.begin_transfer(common, now, link, transfer) {
             return;
         }
         match plan {
@@ -285,11 +286,18 @@ impl Leader {
     pub(super) fn begin_transfer(
         &mut self,
         common: &mut Common,
+        now: Time,
         link: LinkId,
         transfer: Transfer,
     ) -> bool {
         let running = self.links.iter().filter(|(other, progress)| {
-            **other != link && progress.observer && progress.transfer == Some(transfer)
+            // A frozen observer would keep its place for `initLimit`. Only snapshots tell of their progress.
+            let is_sent = transfer == Transfer::Snapshot && progress.stage == Stage::Synchronising;
+            let stands_still = is_sent && progress.is_stuck(now, STUCK);
+            **other != link
+                && progress.observer
+                && progress.transfer == Some(transfer)
+                && !stands_still
         });
         let limit = match transfer {
             Transfer::Snapshot => common.limits.snapshots,

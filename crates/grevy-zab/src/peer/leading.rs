@@ -38,7 +38,7 @@ impl Peer {
         leader.propose(&mut self.common, now, zxid, entry, configuration)
     }
 
-    /// Whether this server leads, and has lately heard a quorum.
+    /// Whether this server leads, and has lately heard a quorum that has its data.
     pub fn hears_quorum(&self, now: Time) -> bool {
         matches!(&self.role, Role::Leading(leader) if leader.hears_quorum(&self.common, now))
     }

@@ -202,7 +202,7 @@ impl Peer {
         match &mut self.role {
             Role::Leading(leader) => {
                 leader.check_if_silent(&self.common, now);
-                leader.link_lost(link);
+                leader.link_lost(&mut self.common, link);
             }
             Role::Learning(learner) if learner.link() == Some(link) => {
                 // A quick end is no failure: the other server may have changed its vote.
@@ -231,7 +231,7 @@ impl Peer {
             }
             _ => {
                 if let Some(relay) = &mut self.relay {
-                    relay.link_lost(link);
+                    relay.link_lost(&mut self.common, link);
                 }
             }
         }

@@ -99,6 +99,17 @@ impl Cluster {
         }
     }
 
+    /// Like [`Cluster::flow`], only for the links with the server `other`.
+    pub fn flow_with(&mut self, at: usize, other: usize) {
+        let links = self.run(at).links.iter();
+        let links = links.filter_map(|(link, (far, _))| (*far == other).then_some(*link));
+        for link in links.collect::<Vec<_>>() {
+            self.call(at, |node, now, _, clients| {
+                node.link_flows(now, clients, link)
+            });
+        }
+    }
+
     pub(super) fn is_held_up(&self, channel: &Channel) -> bool {
         let Channel::Link(to, link) = channel else {
             return false;

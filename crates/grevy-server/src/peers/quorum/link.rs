@@ -342,6 +342,8 @@ impl Link {
                     Err(error) => return Err(error),
                 }
             }
+            // A quick learner would keep this thread from the acknowledgements of others.
+            tokio::task::yield_now().await;
         }
         Ok(())
     }

@@ -3,8 +3,9 @@ use crate::Peer;
 use crate::history::LogEntry;
 use crate::leader::synchronise::tests::established;
 use crate::output::{LinkId, Output};
-use crate::testing::{at, introduce_from, outputs};
+use crate::testing::{at, introduce_from, learner_info, outputs};
 use crate::time::Time;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use grevy_proto::Zxid;
 use grevy_proto::quorum::Packet;
@@ -108,6 +109,43 @@ fn a_long_log_is_sent_in_slices_that_outrun_any_load() {
 }
 
 #[test]
+fn observers_that_catch_up_together_share_one_slice_and_a_voter_has_its_own() {
+    let (mut peer, entries) = behind_by(2000);
+    let observers = (10..30).map(LinkId);
+    for link in observers.clone() {
+        let mut info = learner_info(link.0.into(), 9);
+        info.observer = true;
+        peer.link_accepted(Time(0), link);
+        peer.handle_packet(Time(0), link, Packet::LearnerInfo(info));
+        let (last_zxid, current_epoch) = (at(9, 1), None);
+        peer.handle_packet(
+            Time(0),
+            link,
+            Packet::AckEpoch {
+                last_zxid,
+                current_epoch,
+            },
+        );
+    }
+    for link in observers.chain([LEARNER]) {
+        peer.log_read(Time(0), link, Some(entries.clone()));
+    }
+    outputs(&mut peer);
+    peer.handle_timeout(Time(0) + PAUSE);
+    let mut counts = [0, 0];
+    for output in outputs(&mut peer) {
+        if let Output::Send {
+            link,
+            packet: Packet::Proposal { .. },
+        } = output
+        {
+            counts[usize::from(link == LEARNER)] += 1;
+        }
+    }
+    assert_eq!(counts, [200, 200]);
+}
+
+#[test]
 fn the_history_is_not_kept_for_a_learner_that_is_gone() {
     let (mut peer, entries) = behind_by(2000);
     peer.log_read(Time(0), LEARNER, Some(entries));
@@ -123,6 +161,48 @@ fn the_history_is_not_kept_for_a_learner_that_is_gone() {
     peer.handle_packet(Time(0), LinkId(4), accepted);
     let is_read = |output: &Output| matches!(output, Output::ReadLog { .. });
     assert!(outputs(&mut peer).iter().any(is_read));
+}
+
+#[test]
+fn many_transactions_for_a_learner_that_is_gone_are_freed_with_the_surplus() {
+    for is_gone_early in [false, true] {
+        let (mut peer, entries) = behind_by(20_000);
+        let last_read = Arc::downgrade(&entries[entries.len() - 1].bytes);
+        if is_gone_early {
+            peer.link_lost(Time(0), LEARNER);
+        }
+        peer.log_read(Time(0), LEARNER, Some(entries));
+        peer.link_lost(Time(0), LEARNER);
+        assert_eq!(last_read.strong_count(), 1, "{is_gone_early}");
+        drop(peer.take_surplus());
+        assert_eq!(last_read.strong_count(), 0);
+    }
+}
+
+#[test]
+fn a_long_history_that_was_kept_for_a_lost_learner_is_freed_with_the_surplus() {
+    // The later transactions are more than the kept ones, or fewer.
+    for uncommitted in [0, 30_000] {
+        let (mut peer, _) = behind_by(2000);
+        commit(&mut peer, 20_000);
+        for _ in 0..uncommitted {
+            let zxid = peer.last().next();
+            peer.propose(Time(0), zxid, [].into(), None).unwrap();
+        }
+        outputs(&mut peer);
+        let kept = peer.common.history.between(at(9, 2000), peer.last()).next();
+        let kept = Arc::downgrade(&kept.unwrap().bytes);
+        peer.link_lost(Time(0), LEARNER);
+        peer.log_read(Time(0), LEARNER, None);
+        let history = &peer.common.history;
+        let base = at(9, 22_000 - history.limit() as u32);
+        assert_eq!(history.base(), base);
+        let left = history.between(Zxid::ZERO, history.last());
+        assert!(left.map(|it| it.zxid.0).eq(base.0 + 1..=history.last().0));
+        assert_eq!(kept.strong_count(), 1);
+        drop(peer.take_surplus());
+        assert_eq!(kept.strong_count(), 0);
+    }
 }
 
 #[test]

@@ -1,3 +1,4 @@
+use crate::leader::synchronise::tests::established;
 use crate::output::{LinkId, Output};
 use crate::testing::{
     at, elected, introduce, introduce_from, introduce_grevy, outputs, save, warnings,
@@ -49,6 +50,24 @@ fn two_servers_of_one_number_do_not_take_each_others_place_for_ever() {
     outputs(&mut peer);
     introduce(&mut peer, now, LinkId(200), 3);
     assert_eq!(hung_up(&outputs(&mut peer)), None);
+}
+
+#[test]
+fn returns_that_are_hours_apart_do_not_add_up_whatever_the_init_limit() {
+    let mut peer = established(0);
+    peer.common.timing.init = 60_000 * SECOND;
+    introduce_from(&mut peer, Time(0), LinkId(10), 3, 9);
+    for hours in 1..=5 {
+        outputs(&mut peer);
+        introduce_from(
+            &mut peer,
+            Time(0) + hours * 3600 * SECOND,
+            LinkId(10 + hours),
+            3,
+            9,
+        );
+        assert_eq!(hung_up(&outputs(&mut peer)), Some(LinkId(9 + hours)));
+    }
 }
 
 #[test]

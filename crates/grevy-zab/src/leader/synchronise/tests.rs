@@ -1,7 +1,9 @@
 use crate::common::Epochs;
 use crate::membership::EnsembleMembers;
 use crate::output::{LinkId, Output, Part};
-use crate::testing::{at, elect, elected, follower, introduce_from, member_of, outputs, save};
+use crate::testing::{
+    at, elect, elected, follower, introduce_from, learner_info, member_of, outputs, save,
+};
 use crate::time::Time;
 use alloc::format;
 use core::time::Duration;
@@ -173,6 +175,39 @@ pub(in crate::leader) fn established(proposals: u32) -> crate::Peer {
     }
     outputs(&mut peer);
     peer
+}
+
+#[test]
+fn only_an_observer_whose_snapshot_advances_keeps_others_waiting() {
+    let is_let_in = |peer: &mut crate::Peer, server: u32, seconds| {
+        let (now, link) = (Time(0) + Duration::from_secs(seconds), LinkId(server));
+        let mut info = learner_info(server.into(), 9);
+        (info.observer, info.acknowledges) = (true, true);
+        peer.link_accepted(now, link);
+        peer.handle_packet(now, link, Packet::LearnerInfo(info));
+        let (last_zxid, current_epoch) = (Zxid::ZERO, None);
+        peer.handle_packet(
+            now,
+            link,
+            Packet::AckEpoch {
+                last_zxid,
+                current_epoch,
+            },
+        );
+        outputs(peer).contains(&Output::TakeSnapshot)
+    };
+    for advances in [false, true] {
+        let mut peer = established(0);
+        peer.common.limits.snapshots = 1;
+        assert!(is_let_in(&mut peer, 7, 0));
+        peer.snapshot_started(at(1, 7));
+        peer.snapshot_ready(Time(0), true);
+        assert!(!is_let_in(&mut peer, 8, 19));
+        if advances {
+            peer.link_flows(Time(0) + Duration::from_secs(20), LinkId(7));
+        }
+        assert_eq!(is_let_in(&mut peer, 9, 21), !advances);
+    }
 }
 
 /// The learner removes what it has acknowledged for the snapshot, and may crash before that comes
