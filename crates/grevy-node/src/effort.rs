@@ -33,8 +33,10 @@ const WRITE: usize = 6 << 10;
 pub(crate) const EVENT: usize = 1000;
 /// With fewer persistent and recursive watches at a server, their events add little to the time of a write.
 pub(crate) const FEW_WATCHES: usize = 8;
-/// Most weight for the events of one write.
-const MOST_EVENTS: u32 = 32 << 20;
+/// Most weight for the events of one write, and for the data that it frees.
+const MOST_UNNAMED: u32 = 32 << 20;
+/// Until a znode has had so many bytes of data, deletions free little.
+const MUCH_DATA: usize = 64 << 10;
 /// Most ephemeral znodes of a session by which the events of all are estimated.
 const SAMPLE: usize = 64;
 /// The scheme `auth` in an entry of an access control list, with its length.
@@ -63,43 +65,103 @@ pub fn weight(op: OpCode, record: &[u8], more: usize) -> usize {
 
 /// Returns the [`weight`] of the events that a write will cause for persistent and recursive watches, and for crowds
 /// of others. Long writes are not searched, because they take turns anyway.
-pub(crate) fn of_events(op: OpCode, record: &[u8], watches: &WatchTable) -> u32 {
+pub(crate) fn of_events(
+    op: OpCode,
+    record: &[u8],
+    watches: &mut WatchTable,
+    weighing: Weighing,
+) -> u32 {
     let has_lasting = watches.lasting_count() >= FEW_WATCHES;
     if !has_lasting && !watches.may_have_crowd() {
         return 0;
     }
-    let of_change = |kind, path: &str| {
+    let mut of_change = |kind, path: &str| {
         let lasting = if has_lasting {
             watches.lasting_for(kind, path)
         } else {
             0
         };
-        (lasting + watches.crowd_for(kind, path)) * (EVENT + path.len())
+        let above = match kind {
+            ChangeKind::DataChanged => 0,
+            ChangeKind::Created | ChangeKind::Deleted => weighing.events_above(path, watches),
+        };
+        (lasting + watches.crowd_for(kind, path) + above) * (EVENT + path.len())
     };
-    let of_single = |kind| {
-        let path = named_path(op, record).and_then(|path| str::from_utf8(path).ok());
-        path.map_or(0, |path| of_change(kind, path))
-    };
-    let of_part = |part: MultiOp<'_>| match part {
-        MultiOp::SetData(_) => of_change(ChangeKind::DataChanged, part.path()),
-        MultiOp::Create(..) | MultiOp::CreateTtl(_) => of_change(ChangeKind::Created, part.path()),
-        MultiOp::Delete(_) => of_change(ChangeKind::Deleted, part.path()),
-        MultiOp::Check(_) | MultiOp::Read(..) => 0,
-    };
+    let mut of_single = |kind| single_path(op, record).map_or(0, |path| of_change(kind, path));
     let weight = match op {
         OpCode::SetData => of_single(ChangeKind::DataChanged),
         OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => {
             of_single(ChangeKind::Created)
         }
         OpCode::Delete => of_single(ChangeKind::Deleted),
-        OpCode::Multi if record.len() < LONG => {
-            let mut reader = Reader::new(record);
-            let parts = MultiOps::new(&mut reader).map_while(Result::ok);
-            parts.map(of_part).sum()
-        }
+        OpCode::Multi if record.len() < LONG => sum_of_parts(record, |part| match part {
+            MultiOp::SetData(_) => of_change(ChangeKind::DataChanged, part.path()),
+            MultiOp::Create(..) | MultiOp::CreateTtl(_) => {
+                of_change(ChangeKind::Created, part.path())
+            }
+            MultiOp::Delete(_) => of_change(ChangeKind::Deleted, part.path()),
+            MultiOp::Check(_) | MultiOp::Read(..) => 0,
+        }),
         _ => 0,
     };
-    u32::try_from(weight).map_or(MOST_EVENTS, |weight| weight.min(MOST_EVENTS))
+    u32::try_from(weight).map_or(MOST_UNNAMED, |weight| weight.min(MOST_UNNAMED))
+}
+
+/// The state of a request that is weighed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Weighing {
+    /// The request may have to wait, and is weighed again later.
+    Ahead,
+    /// The request goes to the node. It [claims](WatchTable::claim_crowd_above) the crowds that watch the children of parents.
+    Accepted,
+}
+
+impl Weighing {
+    /// Counts the events for a crowd that watches the parent's children. A crowd that is claimed already counts as 1, so that
+    /// the client's next writes are looked at, too.
+    fn events_above(self, path: &str, watches: &mut WatchTable) -> usize {
+        let crowd = (self == Self::Accepted).then(|| watches.claim_crowd_above(path));
+        crowd.flatten().map_or(0, |count| count.max(1))
+    }
+}
+
+/// Sums up a measure for the parts of a multi, as far as these can be decoded.
+fn sum_of_parts(record: &[u8], measure: impl FnMut(MultiOp<'_>) -> usize) -> usize {
+    let mut reader = Reader::new(record);
+    let parts = MultiOps::new(&mut reader).map_while(Result::ok);
+    parts.map(measure).sum()
+}
+
+/// Returns the [`weight`] of the data that a write's deletions free, and copy first during a snapshot. Long writes are not searched.
+#[inline]
+pub(crate) fn of_freed(op: OpCode, record: &[u8], tree: &Tree) -> usize {
+    if tree.longest_data() < MUCH_DATA {
+        return 0;
+    }
+    let of_path = |path: &str| tree.at_most(path, |znode| znode.data_len());
+    let bytes = match op {
+        OpCode::Delete => single_path(op, record).map_or(0, of_path),
+        OpCode::Multi if record.len() < LONG => sum_of_parts(record, |part| match part {
+            MultiOp::Delete(_) => of_path(part.path()),
+            _ => 0,
+        }),
+        _ => 0,
+    };
+    bytes.min(MOST_UNNAMED as usize)
+}
+
+fn single_path(op: OpCode, record: &[u8]) -> Option<&str> {
+    named_path(op, record).and_then(|path| str::from_utf8(path).ok())
+}
+
+/// Estimates the number of events that the decided deletion of a znode causes for persistent and recursive watches, and for crowds of others.
+pub(crate) fn events_of_deletion(path: &str, watches: &mut WatchTable) -> usize {
+    events_at(path, watches) + Weighing::Accepted.events_above(path, watches)
+}
+
+/// Like [`events_of_deletion`], without the events that siblings share.
+fn events_at(path: &str, watches: &WatchTable) -> usize {
+    watches.lasting_for(ChangeKind::Deleted, path) + watches.crowd_for(ChangeKind::Deleted, path)
 }
 
 /// Counts a session's ephemeral znodes by the work of deleting them: very long paths count as several znodes.
@@ -110,15 +172,25 @@ pub fn ephemerals_of(session: SessionId, tree: &Tree) -> usize {
 
 /// Returns the [`weight`] of deleting a session's ephemeral znodes, with their
 /// [events](of_last_events). Very many znodes weigh no more than a write that is not long, because they take turns.
-pub(crate) fn of_end(session: SessionId, tree: &Tree, watches: &WatchTable) -> usize {
+pub(crate) fn of_end(
+    session: SessionId,
+    tree: &Tree,
+    watches: &mut WatchTable,
+    weighing: Weighing,
+) -> usize {
     let znodes = LONG.min(ephemerals_of(session, tree) * UNNAMED);
-    let events = of_last_events(session, tree, watches);
-    (BYTE + PART) * znodes + events.min(MOST_EVENTS as usize)
+    let events = of_last_events(session, tree, watches, weighing);
+    (BYTE + PART) * znodes + events.min(MOST_UNNAMED as usize)
 }
 
 /// Estimates the [`weight`] of the events that the end of a session causes for persistent and recursive watches,
 /// and for crowds of others.
-pub(crate) fn of_last_events(session: SessionId, tree: &Tree, watches: &WatchTable) -> usize {
+pub(crate) fn of_last_events(
+    session: SessionId,
+    tree: &Tree,
+    watches: &mut WatchTable,
+    weighing: Weighing,
+) -> usize {
     if watches.lasting_count() == 0 && !watches.may_have_crowd() {
         return 0;
     }
@@ -128,10 +200,11 @@ pub(crate) fn of_last_events(session: SessionId, tree: &Tree, watches: &WatchTab
         .step_by(step)
         .map(|it| it.path());
     let of_deletion = |path: String| {
-        let lasting = watches.lasting_for(ChangeKind::Deleted, &path);
-        (lasting + watches.crowd_for(ChangeKind::Deleted, &path)) * (EVENT + path.len())
+        let above = weighing.events_above(&path, watches);
+        let events = events_at(&path, watches).saturating_mul(step) + above;
+        events.saturating_mul(EVENT + path.len())
     };
-    paths.map(of_deletion).sum::<usize>().saturating_mul(step)
+    paths.map(of_deletion).fold(0, usize::saturating_add)
 }
 
 /// Returns the [`weight`] of a log entry by the time that it takes, even if it is long.

@@ -59,6 +59,7 @@ mod snapshots;
 mod stopping;
 mod storage;
 pub mod tally;
+mod waiting_resumes;
 mod writes;
 
 pub use clients::Clients;

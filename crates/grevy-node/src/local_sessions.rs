@@ -187,7 +187,7 @@ impl Node {
         }
         if !self.peer.leads() {
             // A master must learn where the session is, and so must a leader that got its upgrade on another route.
-            return self.resume_later(ask, !self.peer.has_observer_masters());
+            return self.resume_later(now.time, ask, !self.peer.has_observer_masters());
         }
         let attached = self
             .local
@@ -215,6 +215,16 @@ impl Node {
     }
 
     pub(crate) fn expire_local(&mut self, now: Now, clients: &impl Clients) {
+        if self
+            .local
+            .clock
+            .next_deadline()
+            .is_some_and(|due| due <= now.time)
+        {
+            for sign in self.still_resuming(now.time, true, clients) {
+                self.local.clock.heard(sign.session, sign.at);
+            }
+        }
         for (session, client) in self.local.clock.end_unheard(now.time, AT_ONCE, clients) {
             self.local.closing.remove(&session);
             self.outputs.push_back(Output::Expired(session));

@@ -165,6 +165,8 @@ pub struct Node {
     pub(crate) answered_syncs: VecDeque<(Zxid, SyncOf)>,
     /// Clients that resume a session at this learner.
     pub(crate) resuming: BTreeMap<SessionId, Vec<Resuming>>,
+    /// The earliest time for the next look at these clients, while this server has not joined yet.
+    pub(crate) next_look_at_resumes: Time,
     /// Session checks sent to the leader: this server's own, and those relayed for observers.
     pub(crate) revalidations: Revalidations,
     /// When the leader was last told which sessions were heard.
@@ -323,6 +325,7 @@ impl Node {
             past_lists: None,
             answered_syncs: VecDeque::new(),
             resuming: BTreeMap::new(),
+            next_look_at_resumes: now.time,
             revalidations: Revalidations::default(),
             reported: now.time,
             ping_overdue: now.time,
@@ -503,6 +506,7 @@ impl Node {
             self.next_expiry().filter(|_| leads),
             self.local.clock.next_deadline().filter(|_| serves),
             (self.service == Service::Paused).then_some(self.held_until),
+            self.early_resumes_due(),
             self.pace.next_beat(),
             self.silence_due(),
             self.unanswered.as_ref().map(Unanswered::due),

@@ -13,6 +13,13 @@ use grevy_tree::{EphemeralType, Tree, Znode};
 const AT_ONCE: usize = if cfg!(debug_assertions) { 2 } else { 256 };
 /// Bytes of paths that end a step.
 const PATHS_LEN: usize = 64 << 10;
+/// Watch events that end a step, and bytes of data. Later writes wait some milliseconds for either. Small in builds with assertions, for tests.
+const EVENTS: usize = if cfg!(debug_assertions) { 500 } else { 16_000 };
+const DATA_LEN: usize = if cfg!(debug_assertions) {
+    256 << 10
+} else {
+    16 << 20
+};
 /// Most znodes that a step looks at.
 const LOOKS: usize = AT_ONCE * 16;
 /// Time between two steps, in which the node serves others.
@@ -61,8 +68,8 @@ impl Reaper {
     }
 
     /// Returns some of the paths that may be deleted, if a step of a search is due. They are checked
-    /// again when their deletion is prepared.
-    pub fn reap(&mut self, now: Now, tree: &Tree) -> Vec<Box<str>> {
+    /// again when their deletion is prepared. `events` tells how many events a deletion causes.
+    pub fn reap(&mut self, now: Now, tree: &Tree, events: impl Fn(&str) -> usize) -> Vec<Box<str>> {
         if now.time < self.due {
             return Vec::new();
         }
@@ -75,7 +82,7 @@ impl Reaper {
         };
         let [before, after] = [self.ttl_first, !self.ttl_first].map(ttl_znodes);
         let mut znodes = before.chain(containers).chain(after);
-        let (mut paths, mut len) = (Vec::new(), 0);
+        let (mut paths, mut len, mut told, mut freed) = (Vec::new(), 0, 0, 0);
         // The next search goes on here if this one may find no more. The other kind begins anew then.
         let mut next = Search::default();
         for znode in znodes.by_ref().take(LOOKS) {
@@ -94,9 +101,11 @@ impl Reaper {
             if is_due {
                 let path = String::into_boxed_str(znode.path());
                 len += path.len();
+                told += events(&path);
+                freed += znode.data_len();
                 paths.push(path);
             }
-            if paths.len() == most || len >= PATHS_LEN {
+            if paths.len() == most || len >= PATHS_LEN || told >= EVENTS || freed >= DATA_LEN {
                 break;
             }
         }

@@ -6,7 +6,7 @@
 
 use crate::clients::Clients;
 use crate::connection::{ClientId, CloseReason, Connect};
-use crate::effort;
+use crate::effort::{self, Weighing};
 use crate::forwarding::{Kind, Waiting, sync_request};
 use crate::node::Node;
 use crate::output::Service;
@@ -28,6 +28,8 @@ pub(crate) const LOW: i64 = (1 << 56) - 1;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Resuming {
     pub ask: Connect,
+    /// The beginning of the wait.
+    pub since: Time,
     /// Whether the leader has confirmed that the session is open.
     pub is_open: bool,
     /// Whether everything that the session asked for before is applied here.
@@ -97,7 +99,7 @@ impl Node {
             });
             return;
         }
-        self.resume_later(ask, false);
+        self.resume_later(now.time, ask, false);
     }
 
     /// Takes a handshake whose client has given up only as a sign of life. The client may have another connection by now,
@@ -132,9 +134,10 @@ impl Node {
 
     /// Resumes the session after the leader confirms it and this server has caught up. `is_open`:
     /// the leader need not be asked.
-    pub(crate) fn resume_later(&mut self, ask: Connect, is_open: bool) {
+    pub(crate) fn resume_later(&mut self, now: Time, ask: Connect, is_open: bool) {
         let resuming = Resuming {
             ask,
+            since: now,
             is_open,
             is_caught_up: false,
         };
@@ -230,6 +233,7 @@ impl Node {
             ask,
             is_open: true,
             is_caught_up: true,
+            ..
         } = *resuming
         else {
             return;
@@ -363,10 +367,10 @@ impl Node {
 
     /// Runs everything that is due: session expiry, container cleanup and the ensemble's timers.
     pub fn handle_timeout(&mut self, now: Now, tree: &Tree, clients: &impl Clients) {
-        self.handle_due(now, tree, clients, |_| 0);
+        self.handle_due(now, tree, clients, |_| 0, |_| 0);
     }
 
-    /// Like [`Node::handle_timeout`]. Sessions whose end causes many events take turns with clients' writes.
+    /// Like [`Node::handle_timeout`]. Ends of sessions and containers that cause many events take turns with clients' writes.
     pub fn handle_timeout_with_watches(
         &mut self,
         now: Now,
@@ -374,19 +378,23 @@ impl Node {
         watches: &impl Watches,
         clients: &impl Clients,
     ) {
-        let weight = |session| watches.with(|table| effort::of_last_events(session, tree, table));
-        self.handle_due(now, tree, clients, |session| {
-            weight(session) / effort::EVENT
-        });
+        let of_end = |session| {
+            watches.with(|table| effort::of_last_events(session, tree, table, Weighing::Accepted))
+                / effort::EVENT
+        };
+        let of_deletion =
+            |path: &str| watches.with(|table| effort::events_of_deletion(path, table));
+        self.handle_due(now, tree, clients, of_end, of_deletion);
     }
 
-    /// Runs everything that is due. `events` tells how many events the end of a session causes.
+    /// Runs everything that is due. The functions tell how many events the end of a session and the deletion of a znode cause.
     fn handle_due(
         &mut self,
         now: Now,
         tree: &Tree,
         clients: &impl Clients,
-        events: impl Fn(SessionId) -> usize,
+        of_end: impl Fn(SessionId) -> usize,
+        of_deletion: impl Fn(&str) -> usize,
     ) {
         if self.failure.is_some() {
             return;
@@ -401,6 +409,7 @@ impl Node {
         self.keep_pace(now);
         self.look_at_silence(now.time, clients);
         self.wait_for_watchers(now, clients);
+        self.give_up_early_resumes(now.time, clients);
         if self.service == Service::Paused && now.time >= self.held_until {
             self.close_service();
         }
@@ -415,14 +424,14 @@ impl Node {
         }
         if self.keeps_time() {
             self.sum_up_delays();
-            self.expire(now, tree, clients, events);
-            self.reap(now, tree);
+            self.expire(now, tree, clients, of_end);
+            self.reap(now, tree, of_deletion);
         }
         self.follow_up(now);
     }
 
-    fn reap(&mut self, now: Now, tree: &Tree) {
-        for path in self.reaper.reap(now, tree) {
+    fn reap(&mut self, now: Now, tree: &Tree, events: impl Fn(&str) -> usize) {
+        for path in self.reaper.reap(now, tree, events) {
             let delete = Request::own(SessionId::NONE, OpCode::DeleteContainer, path.to_bytes());
             self.decide(now, tree, Asker::Node, &delete);
         }

@@ -3,7 +3,7 @@
 
 use super::{Connection, View};
 use crate::dialect::SpokenDialect;
-use crate::effort;
+use crate::effort::{self, Weighing};
 use crate::watches::Watches;
 use grevy_proto::OpCode;
 use grevy_tree::Tree;
@@ -38,7 +38,7 @@ impl Connection {
         view: View<'_, W>,
     ) -> usize {
         if !op.is_change() {
-            return self.unnamed_weight(op, record, view);
+            return self.weigh_unnamed(op, record, view, Weighing::Accepted);
         }
         let others = self.weight_besides_events(op, record, view.tree);
         let writing = &mut self.writing;
@@ -50,27 +50,38 @@ impl Connection {
             writing.skips -= 1;
             return others;
         }
-        let weight = events_weight(op, record, view.watches);
+        let weight = events_weight(op, record, view.watches, Weighing::Accepted);
         writing.skips = weight.map_or(SKIPPED, |_| 0);
         writing.last_weight = weight.unwrap_or(0);
         writing.last_weight as usize + others
     }
 
     /// The [weight](effort::weight) of what a request causes at this server without naming it: events, entries
-    /// for logins, and the deletions of subtrees and at the end of a session.
+    /// for logins, freed data, and the deletions of subtrees and at the end of a session.
     pub fn unnamed_weight<W: Watches>(
         &self,
         op: OpCode,
         record: &[u8],
         view: View<'_, W>,
     ) -> usize {
+        self.weigh_unnamed(op, record, view, Weighing::Ahead)
+    }
+
+    fn weigh_unnamed<W: Watches>(
+        &self,
+        op: OpCode,
+        record: &[u8],
+        view: View<'_, W>,
+        weighing: Weighing,
+    ) -> usize {
         match op {
             OpCode::CloseSession => {
-                let of_end = |table: &mut _| effort::of_end(self.session, view.tree, table);
+                let of_end =
+                    |table: &mut _| effort::of_end(self.session, view.tree, table, weighing);
                 view.watches.with(of_end)
             }
             _ if op.is_change() => {
-                let events = events_weight(op, record, view.watches).unwrap_or(0);
+                let events = events_weight(op, record, view.watches, weighing).unwrap_or(0);
                 events as usize + self.weight_besides_events(op, record, view.tree)
             }
             _ => 0,
@@ -83,7 +94,9 @@ impl Connection {
             SpokenDialect::Keeper => effort::of_subtrees(op, record, tree),
             _ => 0,
         };
-        subtrees + effort::weight_of_logins(op, record, &self.ids)
+        subtrees
+            + effort::of_freed(op, record, tree)
+            + effort::weight_of_logins(op, record, &self.ids)
     }
 
     /// The [weight](effort::weight) of the events that the client's last write causes at this server. Its next write
@@ -109,9 +122,14 @@ impl Connection {
 }
 
 /// Returns the weight of a write's events; `None` if the weight is 0 and the server has few lasting watches.
-fn events_weight(op: OpCode, record: &[u8], watches: &impl Watches) -> Option<u32> {
+fn events_weight(
+    op: OpCode,
+    record: &[u8],
+    watches: &impl Watches,
+    weighing: Weighing,
+) -> Option<u32> {
     watches.with(|table| {
-        let weight = effort::of_events(op, record, table);
+        let weight = effort::of_events(op, record, table, weighing);
         (weight > 0 || table.lasting_count() >= effort::FEW_WATCHES).then_some(weight)
     })
 }

@@ -4,8 +4,9 @@ use crate::cluster::{Cluster, create_record};
 use crate::world::World;
 use grevy_node::effort::LONG;
 use grevy_node::{ClientId, NodeConfig};
-use grevy_proto::request::{Create, SetAcl, SetData, WatchOf};
-use grevy_proto::{Acl, Encode as _, Id, OpCode};
+use grevy_proto::multi::{MultiOp, encode_multi};
+use grevy_proto::request::{Create, Delete, SetAcl, SetData, WatchOf};
+use grevy_proto::{Acl, Encode, Id, OpCode};
 use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -198,6 +199,91 @@ fn sessions_with_many_watchers_that_are_due_together_expire_one_after_another() 
         world.advance(Duration::from_millis(10));
         assert!(world.tree.get("/a0").is_none() && world.tree.get("/b0").is_none());
     }
+}
+
+/// Returns the weight of a request, and lets it take effect.
+fn weight_of(world: &mut World, client: ClientId, send: impl FnOnce(&mut World) -> i32) -> usize {
+    send(world);
+    let weight = world.weight_under_way(client);
+    world.sync();
+    weight
+}
+
+/// A multi that deletes two znodes.
+struct Deletions([&'static str; 2]);
+
+impl Encode for Deletions {
+    fn encode(&self, out: &mut Vec<u8>) {
+        let delete = |path: &'static str| {
+            let (path, version) = (path.into(), -1);
+            MultiOp::Delete(Delete { path, version })
+        };
+        encode_multi(&self.0.map(delete), out);
+    }
+}
+
+/// Returns a client with three ephemeral znodes below `/d`, whose children 800 others watch.
+fn with_watched_children() -> (World, ClientId) {
+    let mut world = World::new();
+    let (client, _) = world.connect();
+    for (path, flags) in [("/d", 0), ("/d/a", 1), ("/d/b", 1), ("/d/c", 1)] {
+        world.create(client, path, flags);
+    }
+    world.sync();
+    for _ in 0..800 {
+        let (watcher, _) = world.connect();
+        world.read(watcher, OpCode::GetChildren, "/d", true);
+    }
+    (world, client)
+}
+
+#[test]
+fn a_crowd_that_watches_the_children_of_a_znode_adds_weight_once_to_a_request() {
+    type Send = fn(&mut World, ClientId) -> i32;
+    let cases: [(Send, usize); 5] = [
+        (|it, client| it.set(client, "/d/a", b""), 0),
+        (|it, client| it.create(client, "/d/new", 0), 1),
+        (|it, client| it.delete(client, "/d/a"), 1),
+        (
+            |it, client| it.send(client, OpCode::Multi, &Deletions(["/d/a", "/d/b"])),
+            1,
+        ),
+        (|it, client| it.send(client, OpCode::CloseSession, &()), 1),
+    ];
+    for (number, (send, crowds)) in cases.into_iter().enumerate() {
+        let (mut world, client) = with_watched_children();
+        let weight = weight_of(&mut world, client, |it| send(it, client));
+        assert_eq!(weight / 800_000, crowds, "case {number}: {weight}");
+    }
+}
+
+#[test]
+fn only_the_first_of_many_writers_below_a_watched_znode_pays_for_its_crowd() {
+    let (mut world, _) = with_watched_children();
+    let clients = [(); 3].map(|()| world.connect().0);
+    let crowds = clients.map(|client| {
+        (0..2).for_each(|_| _ = world.create(client, "/d/member", 2));
+        world.weight_under_way(client) / 800_000
+    });
+    assert_eq!(crowds, [1, 0, 0]);
+}
+
+#[test]
+fn a_deletion_weighs_as_much_as_the_data_that_it_frees() {
+    let mut world = World::new();
+    let (client, _) = world.connect();
+    for path in ["/a", "/b", "/c"] {
+        world.create(client, path, 0);
+        world.set(client, path, &vec![7; 500_000]);
+        world.sync();
+    }
+    let alone = weight_of(&mut world, client, |it| it.delete(client, "/a"));
+    let multi = Deletions(["/b", "/c"]);
+    let in_multi = weight_of(&mut world, client, |it| {
+        it.send(client, OpCode::Multi, &multi)
+    });
+    let missing = weight_of(&mut world, client, |it| it.delete(client, "/a"));
+    assert_eq!([alone, in_multi, missing].map(|it| it / 500_000), [1, 2, 0]);
 }
 
 #[test]

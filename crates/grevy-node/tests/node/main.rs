@@ -39,4 +39,5 @@ mod stopping;
 mod stuck_disks;
 mod successor;
 mod turns;
+mod waiting_resumes;
 mod world;

@@ -72,6 +72,27 @@ fn containers_with_very_long_paths_are_deleted_one_at_a_time() {
 }
 
 #[test]
+fn containers_with_many_watchers_or_much_data_are_deleted_one_at_a_time() {
+    for (watchers, len) in [(800, 0), (0, 500_000)] {
+        let mut world = with_containers(NodeConfig::default());
+        let (client, _) = world.connect();
+        for path in ["/001", "/002"] {
+            world.set(client, path, &vec![7; len]);
+            world.sync();
+            for _ in 0..watchers {
+                let (watcher, _) = world.connect_for(Duration::from_secs(40));
+                world.read(watcher, OpCode::GetChildren, path, true);
+            }
+        }
+        world.expire(Duration::from_secs(60));
+        world.sync();
+        assert_eq!(containers(&world), CONTAINERS - 1, "{watchers} watchers");
+        world.advance(Duration::from_secs(1));
+        assert_eq!(containers(&world), 1);
+    }
+}
+
+#[test]
 fn no_more_containers_are_deleted_in_a_minute_than_allowed() {
     let config = NodeConfig {
         reap_per_minute: 15,

@@ -7,9 +7,14 @@ use alloc::vec::Vec;
 
 const MODES: [Modes; 4] = [DATA, CHILD, PERSISTENT, RECURSIVE];
 
-/// The watchers of each of the [`MODES`].
+/// The watches.
 #[derive(Debug, Default)]
-pub(super) struct Crowd([WatcherSet; MODES.len()]);
+pub(super) struct Crowd {
+    /// The watchers of each of the [`MODES`].
+    sets: [WatcherSet; MODES.len()],
+    /// Whether a change is expected to trigger the watches on the children.
+    pub(super) is_claimed: bool,
+}
 
 impl Crowd {
     /// The number of watchers that have the most common one of these modes.
@@ -18,14 +23,14 @@ impl Crowd {
     }
 
     pub(super) fn get(&self, watcher: WatcherId) -> Modes {
-        let sets = self.0.iter().zip(MODES);
+        let sets = self.sets.iter().zip(MODES);
         sets.filter(|(set, _)| set.contains(watcher))
             .map(|(_, mode)| mode)
             .sum()
     }
 
     pub(super) fn set(&mut self, watcher: WatcherId, modes: Modes) {
-        for (set, mode) in self.0.iter_mut().zip(MODES) {
+        for (set, mode) in self.sets.iter_mut().zip(MODES) {
             match modes & mode {
                 0 => set.remove(watcher),
                 _ => set.insert(watcher),
@@ -50,11 +55,12 @@ impl Crowd {
 
     /// See [`Watches::take`](super::watches::Watches::take).
     pub(super) fn take(&mut self, spent: Modes, mut changed: impl FnMut(WatcherId, Modes, Modes)) {
+        self.is_claimed &= spent & CHILD == 0;
         for (number, mode) in MODES.into_iter().enumerate() {
             if mode & spent == 0 {
                 continue;
             }
-            for &watcher in core::mem::take(&mut self.0[number]).chunks().flatten() {
+            for &watcher in core::mem::take(&mut self.sets[number]).chunks().flatten() {
                 let left = self.get(watcher);
                 changed(watcher, left | mode, left);
             }
@@ -62,7 +68,7 @@ impl Crowd {
     }
 
     fn sets(&self, modes: Modes) -> impl Iterator<Item = &WatcherSet> {
-        let sets = self.0.iter().zip(MODES);
+        let sets = self.sets.iter().zip(MODES);
         sets.filter_map(move |(set, mode)| (mode & modes != 0).then_some(set))
     }
 }

@@ -34,10 +34,7 @@ impl WatchTable {
     /// Estimates the number of watches on the znode itself that a change would trigger and remove. Returns 0 unless
     /// the znode has a crowd of watchers, and for [long paths](LONG_PATH). The time does not depend on the number.
     pub fn crowd_for(&self, kind: ChangeKind, path: &str) -> usize {
-        if !self.may_have_crowd() || path.len() > LONG_PATH {
-            return 0;
-        }
-        let watches = self.paths.find(path).map(|id| self.paths.watches(id));
+        let watches = self.crowded(path).map(|id| self.paths.watches(id));
         let Some(Watches::Crowd(crowd)) = watches else {
             return 0;
         };
@@ -49,6 +46,24 @@ impl WatchTable {
             ..CROWD => 0,
             count => count,
         }
+    }
+
+    /// Returns the number of watches on the parent's children that the creation or deletion of a znode will trigger, if
+    /// these are a crowd. Only the first change among siblings triggers them, so further calls return 0 until then.
+    pub fn claim_crowd_above(&mut self, path: &str) -> Option<usize> {
+        let id = self.crowded(parent(path)?)?;
+        let Watches::Crowd(crowd) = self.paths.watches_mut(id) else {
+            return None;
+        };
+        let count = Some(crowd.most_with(CHILD)).filter(|count| *count >= CROWD)?;
+        let was_claimed = core::mem::replace(&mut crowd.is_claimed, true);
+        Some(if was_claimed { 0 } else { count })
+    }
+
+    /// Finds a watched path that is not long, unless no path can have a crowd.
+    fn crowded(&self, path: &str) -> Option<PathId> {
+        let may_count = self.may_have_crowd() && path.len() <= LONG_PATH;
+        may_count.then(|| self.paths.find(path))?
     }
 
     /// Whether there are enough watchers for a [crowd](WatchTable::crowd_for).
@@ -122,5 +137,21 @@ mod tests {
         let crowds = |kind| paths.map(|path| table.crowd_for(kind, path));
         assert_eq!(crowds(ChangeKind::DataChanged), [800, 0, 0, 0, 0]);
         assert_eq!(crowds(ChangeKind::Deleted), [800, 800, 0, 0, 0]);
+    }
+
+    #[test]
+    fn a_crowd_on_the_children_is_claimed_once_until_its_watches_fire() {
+        let mut table = WatchTable::new(1);
+        for _ in 0..2 {
+            for watcher in (0..800).map(WatcherId) {
+                table.add(watcher, "/a", WatchMode::Data);
+                table.add(watcher, "/a", WatchMode::Child);
+                table.add(watcher, "/b", WatchMode::Data);
+            }
+            let claims = ["/a/x", "/a/y", "/b/x", "/a", "/"].map(|it| table.claim_crowd_above(it));
+            assert_eq!(claims, [Some(800), Some(0), None, None, None]);
+            table.trigger(ChangeKind::Created, "/a/y", &mut |_, _, _| {});
+            assert_eq!(table.claim_crowd_above("/a/x"), None);
+        }
     }
 }

@@ -1,0 +1,87 @@
+//! Clients that want to resume a session, and wait long for the answer.
+
+use crate::cluster::{Cluster, TICK};
+use crate::turns::{OBSERVER, open, started};
+use grevy_node::ClientId;
+use grevy_proto::SessionId;
+
+/// The timeout of the sessions, in ms: two ticks.
+const TIMEOUT: i32 = 2 * TICK.as_millis() as i32;
+
+/// Returns a session whose client has lost its connection.
+fn left_session(cluster: &mut Cluster, at: usize) -> SessionId {
+    let client = cluster.ask_with_timeout(at, SessionId::NONE, false, TIMEOUT);
+    cluster.finish_all();
+    let session = cluster.session(at, client).unwrap();
+    cluster.disconnect(at, client);
+    session
+}
+
+/// Stops the followers' disks behind a write, and has a client resume a session.
+fn resume_behind_stuck_write(
+    cluster: &mut Cluster,
+    [leader, one, other]: [usize; 3],
+    at: usize,
+) -> (ClientId, SessionId) {
+    let writer = open(cluster, leader);
+    let session = left_session(cluster, at);
+    cluster.stuck.extend([one, other]);
+    cluster.create(leader, writer, "/waits");
+    let client = cluster.ask_with_timeout(at, session, false, TIMEOUT);
+    (client, session)
+}
+
+#[test]
+fn a_session_lasts_while_its_handshake_waits_for_a_commit() {
+    for case in ["follower", "observer", "behind a follower", "local"] {
+        let (mut cluster, voters) = started(|it| {
+            it.sync_limit = 60;
+            it.limits.observer_masters = case == "behind a follower";
+            it.configure(|config| {
+                config.local_sessions = case == "local";
+                config.upgrade_local_sessions = case == "local";
+            });
+        });
+        let at = match case {
+            "follower" | "local" => voters[1],
+            _ => OBSERVER,
+        };
+        let (client, session) = resume_behind_stuck_write(&mut cluster, voters, at);
+        cluster.run_for(8 * TICK);
+        assert_eq!(cluster.session(at, client), None, "{case}");
+        cluster.stuck.clear();
+        cluster.run_for(TICK / 2);
+        assert_eq!(cluster.session(at, client), Some(session), "{case}");
+        assert!(cluster.closing(at, client).is_none(), "{case}");
+    }
+}
+
+#[test]
+fn a_session_ends_on_time_after_its_waiting_client_has_hung_up() {
+    let (mut cluster, voters @ [leader, at, _]) = started(|it| it.sync_limit = 60);
+    let (client, session) = resume_behind_stuck_write(&mut cluster, voters, at);
+    cluster.run_for(2 * TICK);
+    cluster.disconnect(at, client);
+    cluster.run_for(7 * TICK / 2);
+    cluster.stuck.clear();
+    cluster.finish_all();
+    assert!(!cluster.knows_session(leader, session));
+}
+
+#[test]
+fn a_server_that_has_just_started_holds_a_handshake_for_a_quarter_of_its_timeout() {
+    let (mut cluster, [leader, at, _]) = started(|_| ());
+    let session = left_session(&mut cluster, at);
+    cluster.kill(at);
+    cluster.stuck.insert(at);
+    cluster.start(at);
+    let [short, long] =
+        [1, 10].map(|times| cluster.ask_with_timeout(at, session, false, times * TIMEOUT));
+    let closed = [TICK / 4, TICK / 2].map(|time| {
+        cluster.run_for(time);
+        [short, long].map(|client| cluster.closing(at, client).is_some())
+    });
+    assert_eq!(closed, [[false, false], [true, false]]);
+    let moved = cluster.resume(leader, session);
+    assert_eq!(cluster.session(leader, moved), Some(session));
+}
