@@ -19,7 +19,7 @@ pub use candidate::{Candidate, candidates, looks_whole};
 pub use compression::Compression;
 pub use reader::{Fed, SnapshotError, SnapshotInfo, read, read_from};
 pub use trailer::{Digest, DigestValue, Trailers};
-pub use writer::{SealedSnapshot, SnapshotFile, SnapshotWriter};
+pub use writer::{SealedSnapshot, SnapshotFile, SnapshotWriter, UNFINISHED};
 
 pub(crate) use candidate::{
     Inspected, Looks, claims_too_much, glance, inspect, inspect_slowly, is_named_right, is_sealed,

@@ -3,6 +3,7 @@
 //! Lines are alike if they differ only in numbers, such as ports, ids and times. The first ones are written. Further ones
 //! are counted, and summed up once a minute for as long as they go on.
 
+use grevy_storage::snapshot::UNFINISHED;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -16,8 +17,6 @@ const LINES: u64 = 20;
 const FURTHER_LINES: u64 = 3;
 /// Words behind which a number makes another kind of line.
 const NAMING: [&str; 2] = ["server", "epoch"];
-/// A part of the names of unfinished snapshots. Each attempt has another name.
-const UNFINISHED: &str = "/grevy.snapshot.";
 const PERIOD: Duration = Duration::from_secs(60);
 /// Most kinds of lines that are counted. Lines of further kinds are written.
 const MOST_KINDS: usize = 256;
@@ -131,6 +130,7 @@ fn kind(text: &str) -> String {
     let mut is_name_next = false;
     let stays = |word: &&str| {
         let is_name = std::mem::replace(&mut is_name_next, NAMING.contains(&word.trim_end()));
+        // Each attempt at a snapshot has another name.
         let is_path = word.contains('/') && !word.contains(UNFINISHED);
         is_name || is_path || !word.contains(|it: char| it.is_ascii_digit())
     };

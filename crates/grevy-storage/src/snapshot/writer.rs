@@ -23,7 +23,7 @@ const CHUNK: usize = PIECE;
 /// Bytes that the disk takes at a time if somebody waits for the snapshot.
 const URGENT: u64 = 1 << 20;
 /// Beginning of the names of unfinished snapshots; no Java server looks at them.
-const UNFINISHED: &str = "grevy.snapshot.";
+pub const UNFINISHED: &str = "grevy.snapshot.";
 
 /// Writes a snapshot under a temporary name and renames it when it is whole and durable. An
 /// unfinished one is removed by [`abort`](Self::abort), or at the next start. One that cannot be
