@@ -41,6 +41,10 @@ impl Store {
         if to > last {
             return Err(TruncateError::Beyond { last });
         }
+        // A purge would take the snapshot below the cut for superseded by those that go.
+        let snapshots = self.snapshot_zxids().map_err(LogError::Disk)?;
+        let removes_snapshots = snapshots.iter().any(|at| *at > to);
+        let _no_purge = removes_snapshots.then(|| self.exclude_purges());
         match self.leads_to(log, to) {
             Ok(true) => {}
             Ok(false) => return Err(TruncateError::NoWayThere),

@@ -2,11 +2,14 @@
 
 use crate::support::*;
 use grevy_proto::{Epoch, Zxid};
-use grevy_storage::log::TruncateError;
+use grevy_storage::log::{Log, TruncateError};
 use grevy_storage::snapshot::Trailers;
 use grevy_storage::testing::MemDisk;
-use grevy_storage::{Compression, Opened, RecoveryError, Store};
+use grevy_storage::{Compression, Opened, RecoveryError, Replaced, Store};
 use std::path::Path;
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
 
 /// Epoch 1 up to 4 and epoch 3 up to 3, in files of two, with snapshots at 0 and (1, 4).
 fn scene() -> (MemDisk, Opened) {
@@ -164,6 +167,30 @@ fn purging_keeps_what_is_needed() {
     }
     assert_eq!(disk.content(path("snapshot.foo")).unwrap(), b"kept");
     assert_eq!(disk.content(path("log.old.gz")).unwrap(), b"kept");
+}
+
+#[test]
+fn a_purge_during_a_truncation_leaves_the_snapshot_below_the_cut() {
+    let (_disk, mut opened) = begun();
+    for n in 1..=20 {
+        append(&mut opened.log, [z(0, n)]);
+        opened.log.commit().unwrap();
+        if n % 5 == 0 {
+            snapshot(&opened.store, z(0, n)).unwrap();
+        }
+    }
+    let (store, (done, is_done)) = (&opened.store, mpsc::channel());
+    thread::scope(|scope| {
+        let purge_meanwhile = |_: &Log| {
+            scope.spawn(move || done.send(store.purge(3).unwrap()));
+            // A purge that waits for the truncation gives no sign.
+            drop(is_done.recv_timeout(Duration::from_millis(200)));
+            Ok(Replaced::Deleted)
+        };
+        let truncated = store.truncate_after(&mut opened.log, z(0, 7), purge_meanwhile);
+        truncated.unwrap();
+    });
+    assert_eq!(recovered(store).last(), z(0, 7));
 }
 
 #[test]
