@@ -16,8 +16,8 @@
 //! | 1024, 5120 | 36 | `GREVYLOG`, log's zxid, that file's inode and birth time, CRC-32 |
 //! | 8192 + 32 i | 32 | `GEND`, log's zxid, its end, last zxid, CRC-32 |
 //!
-//! Numbers are big-endian, checksums are of what precedes them. A Java server overlooks the
-//! file: its name begins like none that it reads.
+//! Numbers are big-endian, checksums are of what precedes them. Zeros may follow the last entry.
+//! A Java server overlooks the file: its name begins like none that it reads.
 //!
 //! Inodes and births distinguish the directory that the mark was made for from a copy. A copy may
 //! have been made file by file while a server wrote; then its mark and logs are of different
@@ -45,6 +45,8 @@ const LOG_LEN: usize = 36;
 const ENDS_START: usize = 2 * SLOT_STRIDE;
 const END_MAGIC: &[u8; 4] = b"GEND";
 const END_LEN: usize = 32;
+/// The file grows by this many bytes, filled with zeros. The sync of a file that has grown waits for the file system's journal.
+const GROWTH: usize = 4096;
 /// Most bytes of the file that are read: room for some 130,000 entries.
 const MAX_LEN: usize = 4 << 20;
 /// Most entries that are kept in memory, in case the file is deleted.
@@ -194,6 +196,7 @@ impl MarkFile {
             for end in ends {
                 encode_end(*end, &mut content);
             }
+            content.resize(content.len().next_multiple_of(GROWTH), 0);
             content
         })?;
         Ok(Self {
@@ -230,6 +233,9 @@ impl MarkFile {
             self.buf.clear();
             encode_end(end, &mut self.buf);
             let at = ENDS_START + self.ends * END_LEN;
+            if at.is_multiple_of(GROWTH) {
+                self.buf.resize(GROWTH, 0);
+            }
             self.file.write_at(&self.buf, at as u64)?;
         }
         // Both slots, so that the loss of one does not bring back the older file.
@@ -438,6 +444,23 @@ mod tests {
             };
             assert_eq!((found, ends.last()), (begun, Some(&end(closed))));
         }
+    }
+
+    #[test]
+    fn the_file_grows_for_few_of_many_logs_and_keeps_all_their_ends() {
+        let (disk, mut file) = scene();
+        let len = || disk.content(Path::new(DIR).join(MARK_FILE)).unwrap().len();
+        let mut lens = vec![len()];
+        for closed in 1..300 {
+            let begun = mark(closed + 1, 0, closed + 1);
+            file.begin_file(begun, Some(end(closed))).unwrap();
+            lens.push(len());
+        }
+        lens.dedup();
+        assert_eq!(lens.len(), 3);
+        disk.crash(1);
+        let ends = [-7].into_iter().chain(1..300).map(end).collect();
+        assert_eq!(found(&disk), MarkFound::Whole(mark(300, 0, 300), ends));
     }
 
     #[test]
