@@ -114,6 +114,8 @@ pub struct Peer {
     masters: Vec<Option<ServerId>>,
     /// The server through which this one has last served.
     lost_master: Option<ServerId>,
+    /// The end of this server's last service.
+    served_until: Option<Time>,
     /// The round of the last election.
     round: i64,
     /// The vote that this server tells others while it does not look for a leader.
@@ -296,6 +298,7 @@ impl Peer {
             relay: None,
             masters: Vec::new(),
             lost_master: None,
+            served_until: None,
             round: 0,
             vote: Vote {
                 leader: config.id,
@@ -427,6 +430,7 @@ impl Peer {
         if has_served {
             self.masters.clear();
             self.lost_master = self.master();
+            self.served_until = Some(now);
         }
         let long = self.common.first_agreement() / 2;
         if now - self.found_at >= long

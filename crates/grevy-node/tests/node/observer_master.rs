@@ -282,6 +282,36 @@ fn an_observer_soon_passes_over_a_frozen_voter() {
 }
 
 #[test]
+fn an_observer_keeps_its_clients_beside_a_voter_that_is_slow_to_join() {
+    for seed in 1..12 {
+        let mut cluster = started(5, 1, seed);
+        let (client, session) = open(&mut cluster, 5);
+        cluster.finish_all();
+        let old = cluster.leader().unwrap();
+        // The voter with the lowest number does not win.
+        cluster.stuck.insert(usize::from(old == 0));
+        cluster.kill(old);
+        cluster.run_for(3 * TICK);
+        assert!(cluster.serves(5), "seed {seed}");
+        assert_eq!(cluster.session(5, client), Some(session), "seed {seed}");
+    }
+}
+
+#[test]
+fn an_observer_tries_the_dead_leader_after_the_live_followers() {
+    for seed in 1..12 {
+        let mut cluster = started(3, 1, seed);
+        let old = cluster.leader().unwrap();
+        cluster.kill(old);
+        cluster.run_for(2 * TICK);
+        assert!(cluster.serves(3), "seed {seed}");
+        let notes = cluster.notes().join("\n");
+        let in_vain = format!("{} cannot be reached on its port for observers", old + 1);
+        assert!(!notes.contains(&in_vain), "seed {seed}: {notes}");
+    }
+}
+
+#[test]
 fn observers_stay_at_followers_over_many_elections() {
     let mut cluster = started(3, 3, 1);
     for _ in 0..6 {

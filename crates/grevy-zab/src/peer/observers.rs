@@ -97,7 +97,8 @@ impl Peer {
     }
 
     /// Returns the next follower for an observer to try, in random order; `None`: the leader
-    /// itself, after all of them. The server that was lost last is the last follower. Source: `QuorumPeer.findLearnerMaster`.
+    /// itself, after all of them. The server that was lost last comes late, and behind it those that seem dead.
+    /// Source: `QuorumPeer.findLearnerMaster`.
     pub(super) fn next_master(&mut self, leader: ServerId) -> Option<ServerId> {
         // A follower may have been elected since the list was made.
         self.masters.retain(|master| *master != Some(leader));
@@ -105,6 +106,8 @@ impl Peer {
             let voters = self.common.members.committed().quorum.voters();
             let mut left: Vec<_> = voters.iter().copied().filter(|v| *v != leader).collect();
             self.masters.push(None);
+            let dead = left.extract_if(.., |it| self.common.connected.get(it) == Some(&false));
+            self.masters.extend(dead.map(Some));
             let lost = left.extract_if(.., |it| Some(*it) == self.lost_master);
             self.masters.extend(lost.map(Some));
             while !left.is_empty() {
@@ -115,14 +118,23 @@ impl Peer {
         self.masters.pop()?
     }
 
-    /// When this observer passes over a follower that has answered on neither port. Clients wait here for only two ticks.
+    /// When this observer passes over a follower that does not answer, because clients wait here for only two ticks. A follower
+    /// that was heard on the election port gets longer. That one is still joining, and may need as long as a snapshot takes.
     pub(super) fn passes_over_at(&self) -> Option<Time> {
         let Role::Learning(learner) = &self.role else {
             return None;
         };
-        let master = learner.dials();
+        let (master, tick) = (learner.dials(), self.common.timing.tick);
         let waits = learner.is_unanswered() || learner.waits_for(master);
-        let is_silent = master != learner.leader && self.common.silent_voters.contains(&master);
-        (waits && is_silent).then(|| self.found_at + self.common.timing.tick / 4)
+        if !waits || master == learner.leader {
+            return None;
+        }
+        if self.common.silent_voters.contains(&master) {
+            return Some(self.found_at + tick / 4);
+        }
+        let has_clients = self
+            .served_until
+            .is_some_and(|end| self.found_at < end + tick * 2);
+        has_clients.then(|| self.found_at + tick / 2)
     }
 }
