@@ -76,6 +76,8 @@ pub enum Bug {
     ForgetsPauses,
     /// Expires sessions although unread bytes of their clients have arrived.
     OverlooksUnread,
+    /// Expires sessions although their clients wait for the answer to a handshake.
+    ForgetsHandshakes,
     /// Expires sessions without waiting for a late learner's report.
     EndsUnasked,
     /// Keeps no copy of data that the leader's snapshot replaces.
@@ -156,6 +158,7 @@ impl Bug {
         Self::CountsUnwritten,
         Self::ForgetsPauses,
         Self::OverlooksUnread,
+        Self::ForgetsHandshakes,
         Self::EndsUnasked,
         Self::DeletesWhatItGivesUp,
         Self::GivesUpForEver,

@@ -58,7 +58,7 @@ const ALONE: &[(Bug, &[&str])] = &[
 
 /// Bugs of ensembles. `tests/scenes.rs` finds [`Bug::VotesWithoutHistory`], [`Bug::OverlooksRivals`],
 /// [`Bug::MistakesHistories`], [`Bug::EndsWithoutAWord`], [`Bug::CountsTheRemoved`], [`Bug::CountsUnwritten`],
-/// [`Bug::ForgetsPauses`], [`Bug::OverlooksUnread`], [`Bug::EndsUnasked`], [`Bug::AwaitsWholePackets`],
+/// [`Bug::ForgetsPauses`], [`Bug::OverlooksUnread`], [`Bug::ForgetsHandshakes`], [`Bug::EndsUnasked`], [`Bug::AwaitsWholePackets`],
 /// [`Bug::DeletesWhatItGivesUp`], [`Bug::GivesUpForEver`], [`Bug::ForgetsChangesMeanwhile`],
 /// [`Bug::RestoresAlone`], [`Bug::ForgetsRoutes`], [`Bug::ForgetsAges`], [`Bug::ForgetsToConfirm`] and [`Bug::TrustsItself`].
 const ENSEMBLES: &[(Bug, &[&str])] = &[
@@ -294,6 +294,7 @@ fn every_bug_of_an_ensemble_is_found() {
         &Bug::CountsUnwritten,
         &Bug::ForgetsPauses,
         &Bug::OverlooksUnread,
+        &Bug::ForgetsHandshakes,
         &Bug::EndsUnasked,
         &Bug::DeletesWhatItGivesUp,
         &Bug::GivesUpForEver,

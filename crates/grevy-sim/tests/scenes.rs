@@ -305,6 +305,11 @@ fn a_slow_learner_ends_no_session_of_a_live_client() {
 }
 
 #[test]
+fn hanging_disks_end_no_session_of_a_client_that_waits_to_resume() {
+    check_deaf_servers(Deafness::HangingDisks, Bug::ForgetsHandshakes, "P17");
+}
+
+#[test]
 fn narrow_links_end_no_session_of_a_live_client() {
     check_deaf_servers(Deafness::NarrowLinks, Bug::AwaitsWholePackets, "L2");
 }

@@ -3,7 +3,7 @@
 //! Silence begins with the client's last word, whatever servers have heard. Only scenes can use this checker:
 //! all clocks must agree, and live clients must be able to reach a server.
 
-use crate::history::{Expired, History};
+use crate::history::{Conversation, Expired, History};
 use crate::world::Context;
 use grevy_node::Time;
 use std::time::Duration;
@@ -15,6 +15,21 @@ pub(crate) fn none_ends_early(ctx: &mut Context, unheard: &[i64]) {
         let silence = at - last_word(&ctx.history, session, at);
         if silence < timeout(ctx) && !unheard.contains(&session) {
             let what = format!("session {session:x} ended {silence:?} after its client spoke");
+            ctx.history.violate("P17", what);
+        }
+    }
+}
+
+/// Checks that no session has ended while its client waited for the answer to a handshake. Such a client cannot speak.
+pub(crate) fn none_ends_while_resuming(ctx: &mut Context) {
+    for Expired { at, session, .. } in ctx.history.expired.clone() {
+        let waits = |it: &Conversation| {
+            let answered = it.received.first().map(|(answered, _)| *answered);
+            let mut ends = answered.into_iter().chain(it.closed);
+            it.asked.session == session && it.opened < at && ends.all(|end| end >= at)
+        };
+        if ctx.history.connections.iter().any(waits) {
+            let what = format!("session {session:x} ended while its client waited to resume it");
             ctx.history.violate("P17", what);
         }
     }

@@ -5,10 +5,11 @@ use super::options;
 use super::removal::leader;
 use crate::checkers::punctual;
 use crate::net::End;
+use crate::operation::Operation;
 use crate::planted::Bug;
 use crate::run::{Outcome, play};
 use crate::server::Threads;
-use crate::world::Route;
+use crate::world::{Route, World};
 use std::time::Duration;
 
 /// Why servers cannot hear clients.
@@ -22,6 +23,8 @@ pub enum Deafness {
     SlowLearner,
     /// The leader's packets take longer than twice the timeout to reach the followers.
     NarrowLinks,
+    /// The followers' disks hang behind a write, and clients wait there to resume their sessions.
+    HangingDisks,
 }
 
 /// Session timeout in ticks, 2 s in all. Clients leave a silent connection after two thirds of
@@ -29,6 +32,8 @@ pub enum Deafness {
 const TIMEOUT_TICKS: u64 = 10;
 /// Longer than a session's timeout.
 const DEAF: Duration = Duration::from_millis(2400);
+/// Longer than a timeout and a tick, but shorter than a client waits for the answer to its handshake.
+const HANGING: Duration = Duration::from_millis(2800);
 
 /// Runs the scene, with one client that falls silent.
 pub fn deaf_servers(seed: u64, deafness: Deafness, bug: Option<Bug>) -> Outcome {
@@ -72,6 +77,7 @@ pub fn deaf_servers(seed: u64, deafness: Deafness, bug: Option<Bug>) -> Outcome 
                     busiest.starved = Some((Threads::Peers, until));
                 }
             }
+            Deafness::HangingDisks => resume_behind_hanging_disks(world, leader),
             Deafness::NarrowLinks => {
                 for (link, route) in &world.ctx.routes {
                     if matches!(route, Route::Servers { .. }) {
@@ -97,4 +103,22 @@ pub fn deaf_servers(seed: u64, deafness: Deafness, bug: Option<Bug>) -> Outcome 
         punctual::ends_on_time(&mut world.ctx, dead.unwrap_or_default(), 2 * DEAF);
         world.end();
     })
+}
+
+/// Stops the followers' disks behind a write of the second client. All later clients then move to a follower.
+fn resume_behind_hanging_disks(world: &mut World, leader: usize) {
+    let until = world.ctx.schedule.now() + HANGING;
+    let followers = [1, 2].map(|step| (leader + step) % 3);
+    for follower in followers {
+        world.servers[follower].starved = Some((Threads::Storage, until));
+    }
+    let path = "/missing".to_owned();
+    world.clients[1].order(&mut world.ctx, Operation::Delete { path, version: -1 });
+    world.run_for(Duration::from_millis(50));
+    for (number, client) in world.clients.iter_mut().enumerate().skip(2) {
+        client.favourite = Some(followers[number % 2]);
+        client.drop_link(&mut world.ctx, false);
+    }
+    world.run_for(HANGING);
+    punctual::none_ends_while_resuming(&mut world.ctx);
 }

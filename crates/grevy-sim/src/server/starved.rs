@@ -7,6 +7,10 @@ use crate::world::Context;
 use grevy_node::{ClientId, Clients, Connection, Time};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The wait after which [`Bug::ForgetsHandshakes`] takes a client for gone.
+const FORGOTTEN: Duration = Duration::from_millis(100);
 
 /// Groups of threads in the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,5 +80,12 @@ impl Clients for ClientAccess<'_> {
             unread.noticed.set(self.now);
         }
         Some(handled.max(unread.noticed.get()))
+    }
+
+    fn drops_stale(&self, client: ClientId) -> bool {
+        let has_waited = |heard| self.now - heard > FORGOTTEN;
+        self.connections.drops_stale(client)
+            || self.bug == Some(Bug::ForgetsHandshakes)
+                && self.connections.heard(client).is_some_and(has_waited)
     }
 }
