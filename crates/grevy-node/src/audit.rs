@@ -16,6 +16,8 @@ use grevy_proto::{Acl, Decode, ErrorCode, Id, OpCode, Reader, SessionId, Stat};
 
 /// Listing a multi's changes takes long if the reply has this many bytes.
 const LONG_REPLY: usize = 32 << 10;
+/// Most requests for which an idle connection keeps room.
+const IDLE_ROOM: usize = 32;
 
 /// A change, and who asked for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -160,6 +162,9 @@ impl Audit {
         if op.is_change()
             && let Some(asked) = self.asked.pop_front()
         {
+            if self.asked.is_empty() && self.asked.capacity() > IDLE_ROOM {
+                self.asked = VecDeque::new();
+            }
             if asked.op == OpCode::Multi && asked.made.is_none() && reply.len() >= LONG_REPLY {
                 let (request, reply) = (asked, reply.into());
                 let multi = Box::new(LongMulti { request, reply });
@@ -315,4 +320,22 @@ fn changes_of_multi(parts: &[MultiOp<'_>], reply: &[u8]) -> Option<Vec<Change>> 
         }
     }
     Some(changes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_burst_of_writes_leaves_no_room_behind() {
+        let (mut audit, ids) = (Audit::default(), Arc::default());
+        for _ in 0..1000 {
+            audit.ask(SessionId(1), &ids, OpCode::Delete, &[]);
+        }
+        for _ in 0..1000 {
+            audit.answer(OpCode::Delete, ErrorCode::Ok, &[]);
+        }
+        assert_eq!(audit.take().len(), 1000);
+        assert_eq!(audit.asked.capacity(), 0);
+    }
 }

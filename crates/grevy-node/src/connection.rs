@@ -340,6 +340,12 @@ impl Connection {
         self.unanswered.bytes() - self.unanswered.submitted_bytes()
     }
 
+    /// Bytes of memory for the output, for all requests without an answer, and for the events that are kept back.
+    pub fn memory(&self) -> usize {
+        let held = self.looking_back.as_ref().map_or(0, |back| back.memory());
+        self.output.memory() + self.unanswered.bytes() + held
+    }
+
     /// Bytes of answers in the output, or more. All other output is events.
     #[inline]
     pub fn unsent_answers(&self) -> usize {

@@ -96,6 +96,20 @@ fn events_that_are_kept_back_count_as_expected_output() {
 }
 
 #[test]
+fn kept_events_and_waiting_reads_count_as_memory_of_their_connections() {
+    let mut world = World::new();
+    let ((writer, _), (client, _)) = (world.connect(), world.connect());
+    back(&mut world, client, Zxid(0), true);
+    let path = format!("/{}", "x".repeat(10_000));
+    world.create(writer, &path, 0);
+    let before = world.memory(writer);
+    world.read(writer, OpCode::Exists, &path, false);
+    assert!(world.memory(writer) > before + 10_000);
+    world.sync();
+    assert!(world.memory(client) > 10_000);
+}
+
+#[test]
 fn events_that_are_kept_back_for_many_clients_are_stored_once() {
     let mut world = World::new();
     let (writer, _) = world.connect();

@@ -409,6 +409,10 @@ impl World {
         self.clients.with(client, |c| c.bytes_expected()).unwrap()
     }
 
+    pub fn memory(&self, client: ClientId) -> usize {
+        self.clients.with(client, |c| c.memory()).unwrap()
+    }
+
     pub fn bytes_under_way(&self, client: ClientId) -> usize {
         let bytes = self.clients.with(client, |c| c.bytes_under_way());
         bytes.expect("a connection")

@@ -1,18 +1,17 @@
-//! Ends connections that miss a time limit.
+//! Finds connections that miss a time limit.
 
-use crate::clients::client::Client;
+use grevy_node::ClientId;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
-use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-/// Connections that have the same time limit.
+/// Connections that have the same time limit. Only their ids are kept, so those that end early leave little behind.
 #[derive(Debug)]
 pub struct Deadlines {
     limit: Duration,
     start: Instant,
     /// The end of each connection's time, in µs after `start`.
-    queue: Mutex<VecDeque<(u64, Weak<Client>)>>,
+    queue: Mutex<VecDeque<(u64, ClientId)>>,
 }
 
 impl Deadlines {
@@ -26,30 +25,23 @@ impl Deadlines {
     }
 
     /// Starts the connection's time.
-    pub fn push(&self, client: &Arc<Client>) {
+    pub fn push(&self, client: ClientId) {
         let at = self.micros(Instant::now() + self.limit);
-        self.queue.lock().push_back((at, Arc::downgrade(client)));
+        self.queue.lock().push_back((at, client));
     }
 
-    /// Ends the connections whose time is over and for which `is_late` still holds. Returns their
-    /// number.
-    pub fn enforce(&self, now: Instant, is_late: impl Fn(&Client) -> bool) -> u64 {
-        let mut ended = 0;
+    /// Takes the connections whose time is over. Most of them may have ended.
+    pub fn take_due(&self, now: Instant) -> Vec<ClientId> {
         let now = self.micros(now);
         let mut queue = self.queue.lock();
-        while queue.front().is_some_and(|(at, _)| *at <= now) {
-            let client = queue.pop_front().and_then(|(_, client)| client.upgrade());
-            if let Some(client) = client.filter(|client| is_late(client)) {
-                client.abort();
-                ended += 1;
-            }
-        }
+        let count = queue.iter().take_while(|(at, _)| *at <= now).count();
+        let due = queue.drain(..count).map(|(_, client)| client).collect();
         // Give back the memory that a burst of connections took.
         if queue.capacity() > 64 && queue.len() < queue.capacity() / 4 {
             let room = queue.len() * 2;
             queue.shrink_to(room);
         }
-        ended
+        due
     }
 
     fn micros(&self, at: Instant) -> u64 {

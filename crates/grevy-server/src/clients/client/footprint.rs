@@ -37,9 +37,7 @@ impl Client {
             wire.conn.buffer().waive_data();
             self.account(wire);
         }
-        footprint.bytes += wire.conn.buffer().memory()
-            + wire.conn.bytes_under_way()
-            + wire.tls.as_ref().map_or(0, |tls| TLS + tls.held());
+        footprint.bytes += wire.conn.memory() + wire.tls.as_ref().map_or(0, |tls| TLS + tls.held());
         footprint
     }
 
