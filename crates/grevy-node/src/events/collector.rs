@@ -29,6 +29,8 @@ const RUNS: usize = 32;
 const WORK: usize = 16 << 10;
 /// Most writers whose replies are sent ahead of the events.
 const WRITERS: usize = 4;
+/// Finding a connection and completing a request take about as long as making this many bytes of an answer.
+const CALL: usize = 128;
 
 /// The connections, together with the events that they have not got yet. [`Collector::send`] must be called at the end.
 pub(crate) struct Collector<'a, C> {
@@ -38,7 +40,7 @@ pub(crate) struct Collector<'a, C> {
     waiting: RefCell<Waiting>,
     /// Work that was done for events, in short ones.
     work: Cell<usize>,
-    /// Bytes of the answers that connections have made.
+    /// Bytes of the answers that connections have made, and [`CALL`] for each call of a connection.
     answered: Cell<usize>,
     /// Events that were sent to watchers that lag, for each transaction that has any.
     floods: RefCell<Vec<(SessionId, Flood)>>,
@@ -247,7 +249,7 @@ impl<C: Clients> Clients for Collector<'_, C> {
             let before = connection.buffer().len();
             let result = f(connection);
             let grown = connection.buffer().len().saturating_sub(before);
-            self.answered.set(self.answered.get() + grown);
+            self.answered.set(self.answered.get() + CALL + grown);
             result
         })
     }

@@ -323,7 +323,7 @@ fn others_may_read_between_transactions_that_are_applied_together() {
 
 #[test]
 fn others_may_read_between_long_answers_behind_syncs() {
-    for (len, pauses) in [(1, 1), (1000, 3)] {
+    for (len, pauses) in [(1, 2), (1000, 3)] {
         let mut world = World::new();
         let readers = [(); 3].map(|()| world.connect().0);
         let (writer, _) = world.connect();
@@ -337,6 +337,20 @@ fn others_may_read_between_long_answers_behind_syncs() {
         assert_eq!(world.wholes.len(), pauses, "{len} bytes");
         assert_eq!(readers.map(|reader| world.frames(reader).len()), [2; 3]);
     }
+}
+
+#[test]
+fn others_may_read_between_the_answers_to_many_syncs() {
+    let mut world = World::new();
+    let [reader, writer] = [(); 2].map(|()| world.connect().0);
+    world.set(writer, "/", b"x");
+    for _ in 0..100 {
+        world.send(reader, OpCode::Sync, &PathOnly { path: "/".into() });
+    }
+    world.wholes.clear();
+    world.sync();
+    assert!(world.wholes.len() >= 20, "{} pauses", world.wholes.len());
+    assert_eq!(world.frames(reader).len(), 100);
 }
 
 #[test]
