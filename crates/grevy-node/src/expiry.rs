@@ -14,6 +14,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 use grevy_proto::{OpCode, SessionId, Zxid};
 use grevy_tree::Tree;
+use grevy_zab::LinkId;
 
 /// Number of ephemeral znodes from which on a session is large.
 const LARGE: usize = 100;
@@ -117,9 +118,7 @@ impl Node {
         if self.waits_for_quorum(now.time, clients) {
             return;
         }
-        let held = self.wait_for_lost_learner();
-        self.reports
-            .retain(|link, last| self.peer.serves_learner(*link) || now.time - *last < held);
+        self.forget_lost_learners(now.time);
         self.expiry.small = self
             .rest_on(now, tree, self.expiry.small)
             .unwrap_or_else(|| {
@@ -137,6 +136,22 @@ impl Node {
                     next
                 })
             });
+    }
+
+    /// Ends the wait for the reports of learners that are gone. The wait goes on while a learner that has joined owes
+    /// its first report. That one may have the clients, and is silent while it applies what it has missed.
+    fn forget_lost_learners(&mut self, now: Time) {
+        let held = self.wait_for_lost_learner();
+        let is_gone = |link, last| !self.peer.serves_learner(link) && now - last >= held;
+        let has_reported = |link: &LinkId| self.reports.contains_key(link);
+        if self
+            .reports
+            .iter()
+            .any(|(link, last)| is_gone(*link, *last))
+            && self.peer.grevy_learners().iter().all(has_reported)
+        {
+            self.reports.retain(|link, last| !is_gone(*link, *last));
+        }
     }
 
     /// Stops both lines while no quorum is heard. No end could be committed, and the clients may be alive at the other servers.

@@ -215,17 +215,14 @@ impl Node {
     }
 
     pub(crate) fn expire_local(&mut self, now: Now, clients: &impl Clients) {
-        if self
-            .local
-            .clock
-            .next_deadline()
-            .is_some_and(|due| due <= now.time)
-        {
-            for sign in self.still_resuming(now.time, true, clients) {
-                self.local.clock.heard(sign.session, sign.at);
-            }
+        let due = self.local.clock.due(now.time, AT_ONCE);
+        let resuming = self.resuming_among(due.iter().map(|it| it.0), now.time, clients);
+        for sign in &resuming {
+            self.local.clock.heard(sign.session, sign.at);
         }
-        for (session, client) in self.local.clock.end_unheard(now.time, AT_ONCE, clients) {
+        // Later sessions have not been looked at, and their clients may wait, too.
+        let others = due.len() - resuming.len();
+        for (session, client) in self.local.clock.end_unheard(now.time, others, clients) {
             self.local.closing.remove(&session);
             self.outputs.push_back(Output::Expired(session));
             if let Some(client) = client {

@@ -506,7 +506,7 @@ impl Node {
             self.next_expiry().filter(|_| leads),
             self.local.clock.next_deadline().filter(|_| serves),
             (self.service == Service::Paused).then_some(self.held_until),
-            self.early_resumes_due(),
+            self.resumes_due(),
             self.pace.next_beat(),
             self.silence_due(),
             self.unanswered.as_ref().map(Unanswered::due),

@@ -187,7 +187,7 @@ impl Node {
             let searched = core::mem::replace(&mut self.reported, search.began);
             heard.extend(search.finish(now.time, &self.clock, clients));
             heard.extend(self.heard_by_late(now, searched));
-            heard.extend(self.still_resuming(now.time, false, clients));
+            heard.extend(self.still_resuming(now.time, clients));
         }
         heard
     }

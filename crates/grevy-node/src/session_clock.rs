@@ -44,10 +44,12 @@ struct Session {
     /// owner.
     owner: Option<Owner>,
     deadline: Time,
-    /// The learner that reported it last, if no connection of this server has served it since.
+    /// The learner that reported it last, if no connection of this server has taken it since.
     reporter: Option<LinkId>,
     /// Another learner that has reported it since it moved. Reports do not tell which of the two has the client.
     other_reporter: Option<LinkId>,
+    /// Whether its connection here is older than this server's service. The client may have moved under another leader.
+    is_inherited: bool,
     /// Whether its end has been proposed.
     closing: bool,
     /// Whether its newest request that took effect came in through another server than the
@@ -67,6 +69,7 @@ impl Session {
             deadline,
             reporter: None,
             other_reporter: None,
+            is_inherited: false,
             closing: false,
             asked_elsewhere: false,
             is_excused: false,
@@ -145,7 +148,7 @@ impl SessionClock {
         let entry = self.sessions.get_mut(&session).filter(|e| !e.closing)?;
         entry.timeout_ms = millis(timeout);
         (entry.reporter, entry.other_reporter) = (None, None);
-        entry.asked_elsewhere = false;
+        (entry.asked_elsewhere, entry.is_inherited) = (false, false);
         let previous = entry.owner.replace(Owner::Client(client));
         self.heard(session, now);
         Some(match previous {
@@ -214,10 +217,13 @@ impl SessionClock {
             return;
         };
         let is_elsewhere = |home: LinkId| home != link && reports.contains_key(&home);
-        if entry.client().is_some() {
+        let is_here = entry.client().is_some();
+        if is_here && !entry.is_inherited {
             entry.other_reporter = None;
         } else if entry.reporter.is_some_and(is_elsewhere) {
             entry.other_reporter = Some(link);
+        } else if is_here {
+            entry.reporter = Some(link);
         } else {
             (entry.timeout_ms, entry.reporter) = (millis(timeout), Some(link));
         }
@@ -246,7 +252,7 @@ impl SessionClock {
                 return false;
             };
             *entry = fresh(client.map_or(timeout, |_| entry.timeout()));
-            entry.owner = client.map(Owner::Client);
+            (entry.owner, entry.is_inherited) = (client.map(Owner::Client), client.is_some());
             true
         });
         let added = added

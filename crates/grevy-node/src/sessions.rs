@@ -409,7 +409,7 @@ impl Node {
         self.keep_pace(now);
         self.look_at_silence(now.time, clients);
         self.wait_for_watchers(now, clients);
-        self.give_up_early_resumes(now.time, clients);
+        self.give_up_resumes(now.time, clients);
         if self.service == Service::Paused && now.time >= self.held_until {
             self.close_service();
         }

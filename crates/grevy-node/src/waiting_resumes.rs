@@ -10,10 +10,11 @@ use crate::sessions::Resuming;
 use crate::signs::Sign;
 use crate::time::Time;
 use alloc::vec::Vec;
+use grevy_proto::SessionId;
 
 /// A wait is long from this part of the session's timeout on.
 const PART: u32 = 4;
-/// Number of looks for long waits in a tick, at a server that has not joined yet.
+/// Number of looks for long waits in a tick, at a server without a leader.
 const LOOKS: u32 = 8;
 
 impl Resuming {
@@ -23,40 +24,48 @@ impl Resuming {
 }
 
 impl Node {
-    /// Returns signs of life for the local or the global sessions whose clients wait long, and have not hung up. The answer waits
-    /// for all earlier writes, and so for any disk of the quorum that stands still.
-    pub(crate) fn still_resuming(
+    /// Returns signs of life for the global sessions whose clients wait long. The answer waits for all earlier writes,
+    /// and so for any disk of the quorum that stands still.
+    pub(crate) fn still_resuming(&self, now: Time, clients: &impl Clients) -> Vec<Sign> {
+        let all = self.resuming.keys().copied();
+        self.resuming_among(all.filter(|it| !self.local.clock.knows(*it)), now, clients)
+    }
+
+    /// Returns one sign of life for each of the `sessions` with a client that waits long, and has not hung up.
+    pub(crate) fn resuming_among(
         &self,
+        sessions: impl Iterator<Item = SessionId>,
         now: Time,
-        are_local: bool,
         clients: &impl Clients,
     ) -> Vec<Sign> {
-        let all = self.resuming.values().flatten();
-        let asks = all.filter(|it| it.waits_long(now)).map(|it| it.ask);
-        let signs = asks
-            .filter(|ask| self.local.clock.knows(ask.session) == are_local)
-            .filter(|ask| !clients.drops_stale(ask.client))
-            .map(|ask| Sign::new(ask.session, ask.timeout, now))
+        let is_alive = |it: &&Resuming| it.waits_long(now) && !clients.drops_stale(it.ask.client);
+        let signs = sessions
+            .filter_map(|session| self.resuming.get(&session)?.iter().rfind(is_alive))
+            .map(|it| Sign::new(it.ask.session, it.ask.timeout, now))
             .collect();
         clients.release();
         signs
     }
 
-    /// The time at which [`Node::give_up_early_resumes`] has something to do.
-    pub(crate) fn early_resumes_due(&self) -> Option<Time> {
-        let is_new = self.service == Service::Paused && self.served_in.is_none();
-        (is_new && !self.resuming.is_empty()).then_some(self.next_look_at_resumes)
+    /// The time at which [`Node::give_up_resumes`] has something to do.
+    pub(crate) fn resumes_due(&self) -> Option<Time> {
+        let waits = self.service == Service::Paused && !self.resuming.is_empty();
+        waits.then_some(self.next_look_at_resumes)
     }
 
-    /// Sends clients away that have waited long for this server's first leader. The other servers may serve, and
+    /// Sends clients away that have waited long at this server while it has no leader. The other servers may serve, and
     /// know nothing of the wait.
-    pub(crate) fn give_up_early_resumes(&mut self, now: Time, clients: &impl Clients) {
-        if self.early_resumes_due().is_none_or(|due| now < due) {
+    pub(crate) fn give_up_resumes(&mut self, now: Time, clients: &impl Clients) {
+        if self.resumes_due().is_none_or(|due| now < due) {
             return;
         }
         self.next_look_at_resumes = now + self.config.tick / LOOKS;
-        // No leader has been asked about these, and none must be: the sessions may move on.
-        self.resuming.retain(|_, all| {
+        // The next leader must not be asked about these: the sessions may move on.
+        self.resuming.retain(|session, all| {
+            // A local session has no other server.
+            if self.local.clock.knows(*session) {
+                return true;
+            }
             for Resuming { ask, .. } in all.extract_if(.., |it| it.waits_long(now)) {
                 clients.with(ask.client, |it| it.close(CloseReason::NotServing));
             }

@@ -171,3 +171,44 @@ fn sessions_outlast_a_cut_before_the_first_ping_of_a_new_leader() {
     assert!(!lasts(&mut cluster, at, client, 8));
     assert!(cluster.knows_session(leader, session));
 }
+
+#[test]
+fn a_half_open_connection_at_a_new_leader_does_not_shorten_the_wait_for_a_follower() {
+    let (mut cluster, [old, one, other]) = started(|it| it.sync_limit = 60);
+    // Either follower may win, so each keeps a connection whose client has moved to the other one.
+    let moves = [(one, other), (other, one)].map(|(left, at)| {
+        let (_, session) = open(&mut cluster, left, 4);
+        let client = cluster.ask_with_timeout(at, session, false, 4 * TICK.as_millis() as i32);
+        cluster.finish_all();
+        (left, at, client, session)
+    });
+    cluster.kill(old);
+    cluster.run_within("a leader", TICK, |it| it.leader().is_some());
+    cluster.start(old);
+    cluster.run_within("the old leader", TICK, |it| it.serves(old));
+    cluster.finish_all();
+    let has_won = |it: &(usize, _, _, _)| cluster.leader() == Some(it.0);
+    let (leader, at, client, session) = moves.into_iter().find(has_won).unwrap();
+    cluster.held_up.extend([(leader, at), (at, leader)]);
+    assert!(!lasts(&mut cluster, at, client, 8));
+    assert!(cluster.knows_session(leader, session));
+}
+
+/// A learner sends nothing while it applies the transactions that it has missed.
+#[test]
+fn sessions_wait_for_the_first_report_of_a_learner_that_has_come_back() {
+    let (mut cluster, [leader, at, _]) = started(|it| it.sync_limit = 60);
+    let [(client, live), (_, dead)] = [(); 2].map(|()| open(&mut cluster, at, 4));
+    assert!(lasts(&mut cluster, at, client, 1));
+    cluster.isolate(at, true);
+    cluster.isolate(at, false);
+    let is_back = |it: &Cluster| it.node(leader).peer().learners().len() == 3;
+    cluster.run_within("its return", TICK, is_back);
+    cluster.held_up.insert((at, leader));
+    cluster.run_within("its service", TICK, |it| it.serves(at));
+    assert!(lasts(&mut cluster, at, client, 6));
+    cluster.held_up.clear();
+    assert!(lasts(&mut cluster, at, client, 6));
+    let are_open = [live, dead].map(|session| cluster.knows_session(leader, session));
+    assert_eq!(are_open, [true, false]);
+}

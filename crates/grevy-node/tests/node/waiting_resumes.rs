@@ -85,3 +85,60 @@ fn a_server_that_has_just_started_holds_a_handshake_for_a_quarter_of_its_timeout
     let moved = cluster.resume(leader, session);
     assert_eq!(cluster.session(leader, moved), Some(session));
 }
+
+#[test]
+fn a_server_that_has_lost_its_leader_holds_a_handshake_for_a_quarter_of_its_timeout() {
+    let (mut cluster, [leader, at, _]) = started(|_| ());
+    let session = left_session(&mut cluster, leader);
+    cluster.run_for(TICK);
+    cluster.isolate(at, true);
+    let client = cluster.ask_with_timeout(at, session, false, TIMEOUT);
+    cluster.run_for(3 * TICK / 4);
+    assert!(cluster.closing(at, client).is_some());
+    let moved = cluster.resume(leader, session);
+    assert_eq!(cluster.session(leader, moved), Some(session));
+}
+
+#[test]
+fn the_handshake_for_a_local_session_waits_for_the_next_leader() {
+    let (mut cluster, [_, at, _]) = started(|it| {
+        it.configure(|config| {
+            (config.local_sessions, config.upgrade_local_sessions) = (true, true)
+        });
+    });
+    let session = left_session(&mut cluster, at);
+    cluster.isolate(at, true);
+    let client = cluster.ask_with_timeout(at, session, false, TIMEOUT);
+    cluster.run_for(3 * TICK / 4);
+    cluster.isolate(at, false);
+    cluster.run_within("its session", TICK, |it| it.session(at, client).is_some());
+}
+
+#[test]
+fn many_local_sessions_last_while_their_handshakes_wait_and_silent_ones_among_them_end() {
+    let (mut cluster, voters @ [_, at, _]) = started(|it| {
+        it.sync_limit = 60;
+        it.configure(|config| {
+            (config.local_sessions, config.upgrade_local_sessions) = (true, true)
+        });
+    });
+    let sessions = [(); 60].map(|()| left_session(&mut cluster, at));
+    resume_behind_stuck_write(&mut cluster, voters, at);
+    let resumed: Vec<_> = sessions.iter().step_by(2).collect();
+    for session in &resumed {
+        cluster.ask_with_timeout(at, **session, false, TIMEOUT);
+    }
+    cluster.take_looks_for_hangups(at);
+    cluster.run_for(7 * TICK / 2);
+    let looks = cluster.take_looks_for_hangups(at);
+    assert!(looks <= 2 * resumed.len(), "{looks} looks");
+    cluster.stuck.clear();
+    cluster.finish_all();
+    let clients = sessions.map(|session| cluster.resume(at, session));
+    cluster.finish_all();
+    let open = clients
+        .iter()
+        .filter(|it| cluster.closing(at, **it).is_none());
+    let open: Vec<_> = open.filter_map(|it| cluster.session(at, *it)).collect();
+    assert!(open.iter().eq(resumed));
+}

@@ -19,7 +19,7 @@ use grevy_zab::{
     ElectionConfig, EnsembleMembers, Epochs, Limits, LinkId, LogEntry, Memberships, Origin,
     PeerConfig, Recovered, Timing, VoterStatus,
 };
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -46,11 +46,18 @@ pub struct Connections {
     all: RefCell<BTreeMap<ClientId, Connection>>,
     /// The client that reads more slowly than its events come.
     lagging: Option<ClientId>,
+    /// Number of looks whether a waiting client has hung up. Each costs a real server calls of the system.
+    looks_for_hangups: Cell<usize>,
 }
 
 impl Clients for Connections {
     fn with<R>(&self, client: ClientId, f: impl FnOnce(&mut Connection) -> R) -> Option<R> {
         self.all.with(client, f)
+    }
+
+    fn drops_stale(&self, client: ClientId) -> bool {
+        self.looks_for_hangups.update(|looks| looks + 1);
+        self.all.drops_stale(client)
     }
 
     fn lags(&self, client: ClientId) -> bool {
