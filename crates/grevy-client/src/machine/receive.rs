@@ -32,6 +32,13 @@ impl<T> Session<T> {
         if !self.input.is_empty() {
             // A long answer is under way.
             self.patience.answered(now);
+            self.note_answer(now);
+        }
+    }
+
+    fn note_answer(&mut self, now: Time) {
+        if let Phase::Serving(serving) = &mut self.phase {
+            serving.last_answer = now;
         }
     }
 
@@ -41,6 +48,9 @@ impl<T> Session<T> {
         let unreadable = |error| format!("the server sent a message that cannot be read: {error}");
         let mut reader = Reader::new(bytes);
         let header = ReplyHeader::decode(&mut reader).map_err(unreadable)?;
+        if header.xid != Xid::NOTIFICATION {
+            self.note_answer(now);
+        }
         match header.xid {
             Xid::PING => self.heard.ping(header.zxid),
             Xid::SET_WATCHES => {}

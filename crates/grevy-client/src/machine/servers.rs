@@ -30,7 +30,13 @@ impl Servers {
         if servers.is_empty() || is_same {
             return false;
         }
+        self.step_back();
+        let present = self.ring.get(self.next).cloned();
         *self = Self::new(servers, chance);
+        // The next attempt follows the loss of the present server, so that one comes last.
+        if let Some(at) = self.ring.iter().position(|it| Some(it) == present.as_ref()) {
+            self.next = (at + 1) % self.ring.len();
+        }
         true
     }
 

@@ -165,6 +165,8 @@ pub enum Phase {
 pub struct Serving {
     pub server: HostPort,
     pub last_heard: Time,
+    /// The last time at which something else than whole events came.
+    pub last_answer: Time,
     pub last_sent: Time,
     /// On a read-only server: time of the next search for another one, and the pause after that.
     pub probe: Option<(Time, Duration)>,
@@ -321,8 +323,8 @@ impl<T> Session<T> {
                 self.handle_lost("no answer in time", now);
             }
             Phase::Serving(serving) => {
-                let silence = now.since(serving.last_heard);
-                if silence >= patience(self.timeout) {
+                if now >= serving.dead_at(self.timeout) {
+                    let silence = now.since(serving.last_heard);
                     let reason =
                         format!("the server has been silent for {} ms", silence.as_millis());
                     self.actions.push_back(Action::Disconnect);
@@ -358,7 +360,7 @@ impl<T> Session<T> {
             Phase::Resting { until } => Some(*until),
             Phase::Opening { deadline, .. } => Some(*deadline),
             Phase::Serving(serving) => {
-                let dead = serving.last_heard + patience(self.timeout);
+                let dead = serving.dead_at(self.timeout);
                 let ping = serving.last_sent + ping_interval(self.timeout);
                 let probe = serving.probe.map_or(dead, |(at, _)| at);
                 Some(dead.min(ping).min(probe))
@@ -526,16 +528,17 @@ impl Serving {
         Self {
             server,
             last_heard: now,
+            last_answer: now,
             last_sent: now,
             probe: is_read_only.then(|| (now + PROBE_PAUSE.0, PROBE_PAUSE.0)),
         }
     }
-}
 
-/// Returns how long a server may be silent before its connection counts as dead. A third of the
-/// session timeout is left to find another server.
-fn patience(timeout: Duration) -> Duration {
-    timeout * 2 / 3
+    /// Returns when the connection counts as dead. A third of the session timeout is left to find another server.
+    /// Events do not show that the server has heard the client, but answers may wait behind them.
+    fn dead_at(&self, timeout: Duration) -> Time {
+        (self.last_answer + timeout * 2 / 3).max(self.last_heard + timeout / 3)
+    }
 }
 
 fn ping_interval(timeout: Duration) -> Duration {

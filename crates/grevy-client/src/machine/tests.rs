@@ -638,3 +638,37 @@ fn servers_of_a_dns_service_are_tried_from_the_next_attempt_on() {
     driver.pass_to_timeout();
     assert_eq!(driver.actions(), [Action::Connect(server("c"))]);
 }
+
+#[test]
+fn the_present_server_is_not_tried_next_after_the_list_has_changed() {
+    for last in ["d", "e", "f", "g", "h", "i", "j", "k"] {
+        let server = |text: &str| text.parse::<crate::HostPort>().expect("an address");
+        let mut driver = Driver::connected();
+        for servers in [["a", "b", "c"], [last, "b", "a"]] {
+            let servers = servers.map(server).to_vec();
+            driver.session.handle_servers(servers, driver.now);
+            driver.lose();
+            driver.pass_to_timeout();
+            assert_ne!(driver.actions(), [Action::Connect(server("a"))]);
+            driver.session.handle_servers(vec![server("a")], driver.now);
+            driver.lose();
+            driver.connect(false);
+        }
+    }
+}
+
+#[test]
+fn events_do_not_use_up_the_time_for_finding_another_server() {
+    for (events, left_at) in [(1, 4), (10, 12)] {
+        let mut driver = Driver::connected();
+        for _ in 0..events {
+            driver.now = driver.now + Duration::from_secs(1);
+            driver.session.handle_timeout(driver.now);
+            driver.event(EventType::NodeDataChanged, "/a");
+        }
+        while !driver.actions().contains(&Action::Disconnect) {
+            driver.pass_to_timeout();
+        }
+        assert_eq!(driver.now, Time(0) + Duration::from_secs(left_at));
+    }
+}
