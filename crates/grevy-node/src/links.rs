@@ -81,6 +81,7 @@ impl Node {
     /// Reports that a connection has ended, or that its other end was silent for too long.
     pub fn link_lost(&mut self, now: Now, link: LinkId) {
         self.java_requests.forget(link);
+        self.learner_lost(now, link);
         self.peer.link_lost(now.time, link);
         self.follow_up(now);
     }

@@ -209,6 +209,17 @@ impl Node {
         let last = self.reports.get(&link).filter(|_| self.peer.leads());
         if last.is_some_and(|last| now.time - *last < unnoticed) {
             self.clock.put_off_reported_by(link, unnoticed);
+        } else {
+            self.learner_lost(now, link);
+        }
+    }
+
+    /// Gives more time to the sessions of a learner that was silent before its link ended. Its clients notice that
+    /// only two thirds of a timeout after their last answer, which no report may have told of.
+    pub(crate) fn learner_lost(&mut self, now: Now, link: LinkId) {
+        let last = self.reports.get(&link).filter(|_| self.peer.leads());
+        if let Some(last) = last.filter(|last| now.time - **last > self.config.tick) {
+            self.clock.allow_for_lost_report(link, *last);
         }
     }
 

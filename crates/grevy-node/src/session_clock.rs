@@ -362,6 +362,19 @@ impl SessionClock {
         }
     }
 
+    /// Takes the live sessions of the learner behind `link` for heard when its report after the `last` one was due. That learner may
+    /// have answered their pings until then. A session was alive if its client had spoken within a third of its timeout.
+    pub(crate) fn allow_for_lost_report(&mut self, link: LinkId, last: Time) {
+        let tick = self.tick;
+        for (id, entry) in &mut self.sessions {
+            let timeout = entry.timeout();
+            if entry.reporter == Some(link) && entry.deadline + tick >= last + timeout * 2 / 3 {
+                let deadline = next_tick(last + tick / 2 + timeout, tick);
+                entry.put_off(*id, deadline, &mut self.deadlines);
+            }
+        }
+    }
+
     /// Notes that the session's end has been proposed: it writes nothing more and has no deadline.
     pub fn start_closing(&mut self, session: SessionId) {
         if let Some(entry) = self.sessions.get_mut(&session) {

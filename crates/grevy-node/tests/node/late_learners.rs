@@ -207,3 +207,24 @@ fn a_follower_that_returns_takes_no_session_for_a_client_that_has_left() {
     assert!(cluster.serves(follower));
     assert_eq!(cluster.session(leader, client), Some(session));
 }
+
+/// The client leaves its silent server two thirds of a timeout after the last answer, and needs the rest to find another one.
+#[test]
+fn a_ping_that_a_silent_learner_has_not_reported_still_counts() {
+    let (mut cluster, [leader, at, _]) = started(|_| ());
+    let third = Duration::from_secs(10);
+    let [dead, live] = [third / 2, third].map(|time| {
+        let client = cluster.ask_with_timeout(at, SessionId::NONE, false, 30_000);
+        cluster.run_for(time);
+        (client, cluster.session(at, client).unwrap())
+    });
+    cluster.request(at, live.0, OpCode::Ping, &[]);
+    cluster.behind.insert(at);
+    cluster.run_for(third / 2);
+    cluster.kill(at);
+    let are_open = [12, 12, 3].map(|seconds| {
+        cluster.run_for(Duration::from_secs(seconds));
+        [dead, live].map(|(_, session)| cluster.knows_session(leader, session))
+    });
+    assert_eq!(are_open, [[false, true], [false, true], [false, false]]);
+}
