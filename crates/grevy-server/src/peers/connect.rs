@@ -77,7 +77,11 @@ pub fn probe(stream: &TcpStream, silence: Duration) -> io::Result<Duration> {
         .with_time(Duration::from_secs(seconds - interval * u64::from(PROBES)))
         .with_interval(Duration::from_secs(interval))
         .with_retries(PROBES);
-    SockRef::from(stream).set_tcp_keepalive(&probes)?;
+    let socket = SockRef::from(stream);
+    socket.set_tcp_keepalive(&probes)?;
+    // No probes are sent while bytes wait for their acknowledgement.
+    #[cfg(target_os = "linux")]
+    socket.set_tcp_user_timeout(Some(silence))?;
     Ok(silence)
 }
 
@@ -175,6 +179,8 @@ mod tests {
             let socket = SockRef::from(&stream);
             let probing = socket.tcp_keepalive_interval().unwrap() * PROBES;
             assert_eq!(socket.tcp_keepalive_time().unwrap() + probing, silence);
+            #[cfg(target_os = "linux")]
+            assert_eq!(socket.tcp_user_timeout().unwrap(), Some(silence));
         }
     }
 

@@ -266,9 +266,6 @@ impl Context {
     /// missing acknowledgements, show when the other machine is gone.
     fn set_options(&self, stream: &TcpStream) -> io::Result<()> {
         stream.set_nodelay(true)?;
-        let silence = connect::probe(stream, self.settings.silence)?;
-        #[cfg(target_os = "linux")]
-        socket2::SockRef::from(stream).set_tcp_user_timeout(Some(silence))?;
-        Ok(())
+        connect::probe(stream, self.settings.silence).map(drop)
     }
 }

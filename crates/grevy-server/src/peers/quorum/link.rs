@@ -40,6 +40,7 @@ pub struct Link {
     /// Tells the task that it has something to send or to end.
     woken: Notify,
     hung_up: Notify,
+    overflowed: Notify,
     silence: Mutex<Silence>,
     ear_changed: Notify,
 }
@@ -120,6 +121,7 @@ impl Link {
             socket,
             woken: Notify::new(),
             hung_up: Notify::new(),
+            overflowed: Notify::new(),
             silence: Mutex::new(Silence {
                 heard: Instant::now(),
                 patience,
@@ -173,6 +175,7 @@ impl Link {
             out.queue.push(packet);
             if out.queue.is_too_long() {
                 out.give_up();
+                self.overflowed.notify_one();
                 return self.woken.notify_one();
             }
         }
@@ -379,6 +382,18 @@ impl Link {
             tokio::select! {
                 () = tokio::time::sleep_until(deadline) => {}
                 () = self.ear_changed.notified() => {}
+            }
+        }
+    }
+
+    /// Waits until the queue has been too long, and then for `silence`. A frozen joiner would otherwise stay for `initLimit`.
+    /// A learner that serves must not go sooner, because its sessions wait for its reports only while it is connected.
+    pub(super) async fn overflow(&self, silence: Duration) -> io::Error {
+        loop {
+            self.overflowed.notified().await;
+            tokio::time::sleep(silence).await;
+            if let Err(error) = self.out.lock().check() {
+                return error;
             }
         }
     }

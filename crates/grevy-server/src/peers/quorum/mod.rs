@@ -164,7 +164,9 @@ impl QuorumPort {
             let left = deadline.saturating_duration_since(Instant::now());
             let attempt = async {
                 self.security.prepare(host).await?;
-                let stream = connect::connect_to_any(addresses, left).await?;
+                // An address that is silent must not delay the next attempt at one that has refused.
+                let limit = left.min(self.settings.connect_timeout);
+                let stream = connect::connect_to_any(addresses, limit).await?;
                 // A silent leader may be busy for `initLimit`, or its machine may be gone.
                 connect::probe(&stream, self.settings.silence)?;
                 let address = stream.peer_addr()?;
@@ -188,6 +190,7 @@ impl QuorumPort {
             links: self.links.clone(),
             events: self.events.clone(),
             snapshots: self.snapshots.clone(),
+            silence: self.settings.silence,
             received,
             accepted,
         }

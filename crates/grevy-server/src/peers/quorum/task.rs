@@ -29,6 +29,8 @@ pub(super) struct Task {
     pub(super) links: Arc<Links>,
     pub(super) events: Arc<dyn Events>,
     pub(super) snapshots: SnapshotSettings,
+    /// The time for which a server that has joined may be silent.
+    pub(super) silence: Duration,
     /// Bytes that were received and are not handled yet.
     pub(super) received: Vec<u8>,
     /// The port at which the link was accepted, until the node knows of the link. `None` if this
@@ -58,10 +60,11 @@ impl Task {
             .field_limit
             .saturating_mul(2)
             .saturating_add(4096);
-        let events = self.events.clone();
+        let (events, silence) = (self.events.clone(), self.silence);
         let ended = tokio::select! {
             error = self.receive(&mut reader) => error,
             error = link.keep_sending(&store, max_item, &*events) => error,
+            error = link.overflow(silence) => error,
             () = link.linger() => io::ErrorKind::TimedOut.into(),
         };
         self.links.remove(link.id());

@@ -92,10 +92,14 @@ impl Recover for Nothing {
 
 impl Subject {
     fn new() -> Self {
-        Self::with(LONG)
+        Self::edited(|_| ())
     }
 
     fn with(init_limit: Duration) -> Self {
+        Self::edited(|settings| settings.init_limit = init_limit)
+    }
+
+    fn edited(edit: impl FnOnce(&mut Settings)) -> Self {
         let arguments = ["2181".to_owned(), "/zk".to_owned()];
         let arguments = crate::config::Arguments::parse(arguments);
         let config = crate::config::load(&arguments, &crate::config::OnDisk);
@@ -110,17 +114,18 @@ impl Subject {
             tree: options::tree_config(&config, 1),
             field_limit: options::field_limit(&config),
         };
-        let settings = Settings {
+        let mut settings = Settings {
             me: ServerId(1),
             connect_timeout: LONG,
             hello_timeout: LONG,
             listen_everywhere: false,
             silence: LONG,
             several_addresses: false,
-            init_limit,
+            init_limit: LONG,
             connect_pause: Duration::ZERO,
             observer_port: None,
         };
+        edit(&mut settings);
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
         let address = listener.local_addr().unwrap();
@@ -544,6 +549,54 @@ async fn a_whole_snapshot_is_removed_if_its_link_ends_before_the_node_has_it() {
         }
     };
     tokio::time::timeout(LONG, removed).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_frozen_joiner_whose_queue_has_overflowed_is_not_kept_for_init_limit() {
+    let silence = Duration::from_millis(200);
+    let mut subject = Subject::edited(|it| (it.silence, it.init_limit) = (silence, 100 * LONG));
+    let (_stream, link) = subject.learner().await;
+    let long = vec![proposal(1, 1_000_000); 20];
+    link.push_all(&long);
+    link.send_now();
+    let mut queued = usize::MAX;
+    while std::mem::replace(&mut queued, link.queued()) != queued {
+        for _ in 0..10 {
+            tokio::task::yield_now().await;
+        }
+    }
+    let full = Instant::now();
+    while link.queued() > 0 {
+        link.push_all(&long);
+    }
+    assert_eq!(subject.heard().await, Event::Lost(link.id()));
+    assert!(
+        full.elapsed() >= silence,
+        "a learner that serves has as long"
+    );
+}
+
+#[tokio::test]
+async fn a_silent_address_does_not_keep_a_late_leader_from_being_dialled_again() {
+    let mut subject = Subject::edited(|it| it.connect_timeout = Duration::from_millis(200));
+    let [silent, late] = [(); 2].map(|()| {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        socket
+    });
+    let addresses = [&silent, &late].map(|it| it.local_addr().unwrap());
+    // A port whose queue is full answers nothing, like a machine that is gone.
+    let _silent = silent.listen(0).unwrap();
+    let _queued = TcpStream::connect(addresses[0]).await.unwrap();
+    let addresses = addresses.map(|it| it.to_string().parse::<HostPort>().unwrap());
+    let timeout = 100 * LONG;
+    subject
+        .quorum
+        .dial(Dial { timeout, ..dial(1) }, addresses.to_vec());
+    // No event tells that the first attempt was refused.
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    let _late = late.listen(1).unwrap();
+    assert!(matches!(subject.heard().await, Event::Dialled(1, _)));
 }
 
 #[tokio::test]
