@@ -92,6 +92,25 @@ fn a_look_for_pings_loses_no_request_before_the_end_of_the_stream() {
 }
 
 #[test]
+fn a_short_read_waits_for_no_room_once_the_answers_before_it_have_left() {
+    let (server, gate) = TestServer::gated("short-read-without-room", "");
+    let mut client = Client::connect(server.address);
+    client.create("/short", &vec![7; 60_000], 0);
+    without_room(&server, || {
+        gate.set(true);
+        let gets = Client::get_frame("/short").repeat(2);
+        send(
+            &mut client.stream,
+            &[Client::set_frame("/", b""), gets].concat(),
+        );
+        server.wait_until(|| gate.has_held(), "the write waits for the disk");
+        gate.set(false);
+        let lens = [(); 3].map(|()| client.receive().len() / 10_000);
+        assert_eq!(lens, [0, 6, 6]);
+    });
+}
+
+#[test]
 fn pings_pass_a_write_in_line_but_none_that_waits_for_the_disk() {
     let (server, gate) = TestServer::gated("pings-of-writers", "");
     let connect = || Client::connect_for(server.address, TIMEOUT * 2).stream;

@@ -248,12 +248,19 @@ impl<'b> Frames<'_, 'b> {
             if !client.takes_room(self.wire, bytes) {
                 return Some(Next::Ready);
             }
-        } else if (waits || op.shows_znodes())
-            && client.awaits_room(self.wire, || {
-                usize::from(waits) * frame.len() + answer_len(op, frame, &self.wire.conn, self.view)
-            })
-        {
-            return Some(Next::Ready);
+        } else if waits || op.shows_znodes() {
+            let conn = &self.wire.conn;
+            let bytes =
+                || usize::from(waits) * frame.len() + answer_len(op, frame, conn, self.view);
+            if conn.bytes_expected() == 0 {
+                if client.awaits_room(self.wire, bytes) {
+                    return Some(Next::Ready);
+                }
+            } else if client.lacks_room(self.wire, bytes).is_some() {
+                // A place in line would outlast the earlier answers, which may be the only reason for waiting.
+                self.wire.conn.wait_for_answers();
+                return Some(Next::Later);
+            }
         }
         if self.wire.conn.outstanding() > 0
             && apart::would_delay_writes(op, frame, &self.wire.conn, self.view)

@@ -34,12 +34,20 @@ impl Client {
         self.is_in_line() || self.waits_for_room.load(Ordering::Acquire)
     }
 
+    /// Returns the bytes of all expected answers, if there is no room for these and a further one of so many `bytes`.
+    /// A request that has waited has room.
+    #[inline]
+    pub(super) fn lacks_room(&self, wire: &Wire, bytes: impl FnOnce() -> usize) -> Option<usize> {
+        let all = || bytes() + wire.conn.bytes_expected();
+        let lacking = self.shared.backlog.lacks_room(all);
+        lacking.filter(|_| wire.room == 0)
+    }
+
     /// Whether the next request must wait for room for its answer of so many `bytes`. If so, joins the
     /// line. One that has waited passes, and so may that of a quick client.
     pub(super) fn awaits_room(&self, wire: &Wire, bytes: impl FnOnce() -> usize) -> bool {
         let backlog = &self.shared.backlog;
-        let lacking = backlog.lacks_room(|| bytes() + wire.conn.bytes_expected());
-        let Some(bytes) = lacking.filter(|_| wire.room == 0) else {
+        let Some(bytes) = self.lacks_room(wire, bytes) else {
             return false;
         };
         // An answer behind a write holds its room until that write is done.
