@@ -43,10 +43,12 @@ impl Arrived {
         })
     }
 
-    /// Removes a snapshot that will not be installed.
+    /// Removes a snapshot that will not be installed, and frees its tree, in another thread. An election may need the caller's.
     pub fn discard(self) {
+        let Self { file, state, .. } = self;
+        let thread = std::thread::Builder::new().name("free-snapshot".to_owned());
         // Best effort: the next start removes the file, too.
-        let _ = self.file.discard();
+        let _ = thread.spawn(move || drop((file.discard(), state)));
     }
 }
 

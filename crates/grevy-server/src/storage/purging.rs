@@ -10,6 +10,7 @@ use grevy_storage::purge::{Order, Purged};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::task::JoinError;
 use tracing::{error, info, warn};
 
 /// Least time that a file stays after it was last needed, for programs that copy the directory.
@@ -26,14 +27,12 @@ const RETRY: Duration = Duration::from_secs(30);
 pub async fn run(shared: Arc<Shared>, every: Duration) {
     let mut snapshots = shared.snapshots.subscribe();
     let mut needless = Needless::default();
-    tell_of_inherited(&shared);
+    let _ = apart(&shared, tell_of_inherited).await;
     loop {
-        let grace = grace(&shared);
+        let grace = apart(&shared, grace).await.unwrap_or(GRACE);
         let began = Instant::now();
         let until = needless.since(began, grace);
-        let purging = shared.clone();
-        // The disk may take long, and must not block the other tasks.
-        let purged = tokio::task::spawn_blocking(move || purge(&purging, until)).await;
+        let purged = apart(&shared, move |shared| purge(shared, until)).await;
         let next = match purged {
             Ok(Ok(purged)) => {
                 for path in purged.removed {
@@ -58,6 +57,15 @@ pub async fn run(shared: Arc<Shared>, every: Duration) {
         // Ends with a new snapshot or when the time is over.
         let _ = tokio::time::timeout(next.min(every), snapshots.changed()).await;
     }
+}
+
+/// Does `work` in a helper thread. The disk may take long, and must not block the other tasks.
+async fn apart<T: Send + 'static>(
+    shared: &Arc<Shared>,
+    work: impl FnOnce(&Shared) -> T + Send + 'static,
+) -> Result<T, JoinError> {
+    let shared = shared.clone();
+    tokio::task::spawn_blocking(move || work(&shared)).await
 }
 
 /// Deletes files that are needed neither by the server nor to start from a snapshot at `until`.
