@@ -54,6 +54,29 @@ impl Pace {
     }
 }
 
+/// Cuts work that goes on in small steps into pieces, and rests after each.
+#[derive(Debug)]
+pub(crate) struct Pieces {
+    began: Instant,
+    bytes: usize,
+}
+
+impl Pieces {
+    pub(crate) fn new() -> Self {
+        let began = Instant::now();
+        Self { began, bytes: 0 }
+    }
+
+    /// Counts the bytes of a step, and rests if they complete a piece.
+    pub(crate) fn count(&mut self, bytes: usize) {
+        self.bytes += bytes;
+        if self.bytes >= PIECE {
+            Pace::rest_since(self.began);
+            *self = Self::new();
+        }
+    }
+}
+
 fn rest_after(took: Duration) -> Duration {
     (took * REST).min(LONGEST)
 }

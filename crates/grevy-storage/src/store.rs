@@ -391,12 +391,25 @@ impl Store {
         max_bytes: u64,
         max_count: usize,
     ) -> Result<Option<Entries>, DiskError> {
+        self.read_log_paced(after, until, max_bytes, max_count, false)
+    }
+
+    /// Like [`Store::read_log_within`]. `is_patient`: rests between pieces [leave the disk to others](crate::pace).
+    pub fn read_log_paced(
+        &self,
+        after: Zxid,
+        until: Zxid,
+        max_bytes: u64,
+        max_count: usize,
+        is_patient: bool,
+    ) -> Result<Option<Entries>, DiskError> {
         let _reading = self.readers.begin(after);
         let range = log::Range {
             after,
             until,
             snapshots: &self.snapshot_zxids()?,
             max_bytes,
+            is_patient,
         };
         let max_entry = self.options.log.max_entry;
         log::read_range(&*self.disk, &self.dirs.logs(), max_entry, max_count, range)
@@ -418,6 +431,7 @@ impl Store {
             until,
             snapshots: &self.snapshot_zxids()?,
             max_bytes,
+            is_patient: false,
         };
         self.bookmarks.with(after, |bookmark| {
             log::copy_range(&*self.disk, &self.dirs.logs(), range, bookmark)

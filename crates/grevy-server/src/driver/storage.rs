@@ -62,6 +62,10 @@ impl Reports for Driver {
         self.look_at_node(|node| node.peer().is_survivor(link))
     }
 
+    fn serves_clients(&self) -> bool {
+        self.serving.load(Ordering::SeqCst)
+    }
+
     fn log_read(&self, link: LinkId, entries: Option<Vec<LogEntry>>) {
         let now = self.clock.now();
         self.with_node(|node, _| node.log_read(now, link, entries));

@@ -50,6 +50,10 @@ pub trait Reports: Send + Sync {
     fn observers_with_survivor(&self, _link: LinkId) -> Option<usize> {
         None
     }
+    /// Whether this server has a quorum, and serves clients.
+    fn serves_clients(&self) -> bool {
+        false
+    }
     /// Transactions were read back for a learner; `None` if it needs a snapshot.
     fn log_read(&self, link: LinkId, entries: Option<Vec<LogEntry>>);
     /// The log was searched for what a client has missed.

@@ -6,6 +6,7 @@ use super::chain::Chain;
 use super::files::files;
 use super::{LogReader, Step, record};
 use crate::disk::{Disk, DiskError};
+use crate::pace::Pieces;
 use crate::{header, names};
 use grevy_proto::Zxid;
 use std::path::Path;
@@ -25,6 +26,21 @@ pub(crate) struct Range<'a> {
     pub(crate) snapshots: &'a [Zxid],
     /// Most bytes that all entries may have together.
     pub(crate) max_bytes: u64,
+    /// Whether to read in pieces, with a rest after each.
+    pub(crate) is_patient: bool,
+}
+
+impl Range<'_> {
+    /// The least number of transactions in the range. An epoch has no holes.
+    fn least_count(&self) -> usize {
+        let is_one_epoch = self.after.epoch() == self.until.epoch();
+        let before = if is_one_epoch {
+            self.after.counter()
+        } else {
+            0
+        };
+        self.until.counter().saturating_sub(before) as usize
+    }
 }
 
 /// Reads the transactions of a range, each following the one before. `None` if the files in `dir`
@@ -36,6 +52,9 @@ pub(crate) fn read(
     max_count: usize,
     range: Range<'_>,
 ) -> Result<Option<Entries>, DiskError> {
+    if range.least_count() > max_count {
+        return Ok(None);
+    }
     let mut bytes = 0;
     let mut entries = Entries::new();
     let walked = walk(disk, dir, range, &mut None, &mut |zxid, entry| {
@@ -164,6 +183,7 @@ fn try_walk(
     let start = files.iter().rposition(|&file| file <= after).unwrap_or(0);
     let mut anchored = range.snapshots.contains(&after) || after == Zxid::ZERO;
     let mut chain = Chain::new(disk, dir, after, range.snapshots)?;
+    let mut pieces = range.is_patient.then(Pieces::new);
     for &file in files.get(start..).unwrap_or_default() {
         let mut reader = bookmarks::open(disk, dir, file, *bookmark)?;
         loop {
@@ -174,6 +194,9 @@ fn try_walk(
                     break;
                 }
             };
+            if let Some(pieces) = &mut pieces {
+                pieces.count(record.entry.len());
+            }
             if record.zxid <= after {
                 anchored |= record.zxid == after;
                 continue;

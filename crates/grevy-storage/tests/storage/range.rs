@@ -78,6 +78,21 @@ fn no_more_than_is_allowed() {
 }
 
 #[test]
+fn a_range_with_too_many_transactions_is_refused_without_reading() {
+    let (disk, opened) = scene(false);
+    let read = |after, until, most| {
+        let before = disk.ops();
+        let found = opened.store.read_log_within(after, until, u64::MAX, most);
+        (found.unwrap().map(|it| it.len()), disk.ops() - before)
+    };
+    let (_, listing) = read(z(1, 1), z(1, 1000), 0);
+    assert_eq!(read(z(1, 1), z(1, 4), 3).0, Some(3));
+    assert!(read(z(1, 1), z(1, 4), 3).1 > listing);
+    assert_eq!(read(z(1, 1), z(1, 4), 2), (None, listing));
+    assert_eq!(read(z(1, 5), z(3, 3), 2), (None, listing));
+}
+
+#[test]
 fn backups_get_as_much_of_the_log_as_fits() {
     for (what, purged, after, until, max_bytes, expected) in [
         ("all", false, Zxid(0), z(3, 3), u64::MAX, Some((9, z(3, 3)))),
@@ -147,6 +162,19 @@ fn followers_of_a_long_log_read_only_what_is_new() {
         let found = cost(LAST - after, LAST - until);
         assert!(found <= short, "{after}: {found} > {short}");
     }
+}
+
+#[test]
+fn a_patient_read_of_a_long_log_finds_the_same_transactions() {
+    let (_disk, mut opened) = begun();
+    append(&mut opened.log, (1..=20_000).map(|n| z(0, n)));
+    opened.log.commit().unwrap();
+    let [quick, patient] = [false, true].map(|is_patient| {
+        let (store, after, until) = (&opened.store, z(0, 9_000), z(0, 20_000));
+        let found = store.read_log_paced(after, until, u64::MAX, 11_000, is_patient);
+        found.unwrap().unwrap()
+    });
+    assert!(quick.len() == 11_000 && quick == patient);
 }
 
 #[test]

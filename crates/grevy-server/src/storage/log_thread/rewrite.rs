@@ -271,17 +271,22 @@ pub(super) fn read(shared: &Arc<Shared>, link: LinkId, after: Zxid, until: Zxid)
         .name("read-log".to_owned())
         .spawn(move || {
             let budget = Budget::default().beside(shared.tree.glance().memory());
-            let limit = match shared.node.may_hold_clients(link) {
+            let is_survivor = shared.node.may_hold_clients(link);
+            let observers = shared.node.observers_with_survivor(link);
+            let limit = match is_survivor {
                 true => budget.read_back_for_survivor() as u64,
                 false => {
                     // Observers may be many, and each gets a copy of its own.
-                    let observers = shared.node.observers_with_survivor(link);
                     let share = observers.map_or(0, |count| budget.read_back() / count.max(1));
                     read_limit(&shared).clamp(share as u64, budget.read_back() as u64)
                 }
             };
             let count = budget.read_back() / SHORT_ENTRY;
-            let found = shared.store.read_log_within(after, until, limit, count);
+            // No client waits for a learner that has just started, unless this leader needs it to serve.
+            let is_patient = observers.is_none() && shared.node.serves_clients();
+            let found = shared
+                .store
+                .read_log_paced(after, until, limit, count, is_patient);
             let entries = found.unwrap_or_else(|error| {
                 warn!("cannot read the log back for a learner: {error}");
                 None
