@@ -1,5 +1,6 @@
 //! The node's timeouts, and the time limits of connections.
 
+use crate::clients::client::Client;
 use crate::clients::shared::Shared;
 use crate::clients::watch_limit::WatchLimit;
 use crate::driver::Driver;
@@ -75,7 +76,9 @@ pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
         }
         notice_pause(&driver, shared.clock.now());
         let now = Instant::now().into_std();
-        end_late_connections(&shared, now);
+        let expired = shared.newcomers.enforce(now, Client::lacks_session);
+        shared.metrics.sessionless_connections_expired.add(expired);
+        shared.lingering.enforce(now, |_| true);
         // Those who were let in may have left without asking for anything.
         shared.clients.let_in();
         let time = shared.clock.time();
@@ -98,14 +101,4 @@ pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
             }
         }
     }
-}
-
-/// Ends the connections that still lack a session, or still linger, at their time limit.
-fn end_late_connections(shared: &Shared, now: std::time::Instant) {
-    let open = |ids: Vec<_>| ids.into_iter().filter_map(|id| shared.clients.get(id));
-    for client in open(shared.newcomers.take_due(now)).filter(|it| it.lacks_session()) {
-        shared.metrics.sessionless_connections_expired.add(1);
-        client.abort();
-    }
-    open(shared.lingering.take_due(now)).for_each(|client| client.abort());
 }

@@ -1,17 +1,18 @@
-//! Finds connections that miss a time limit.
+//! Ends connections that miss a time limit.
 
-use grevy_node::ClientId;
+use crate::clients::client::Client;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-/// Connections that have the same time limit. Only their ids are kept, so those that end early leave little behind.
+/// Connections that have the same time limit.
 #[derive(Debug)]
 pub struct Deadlines {
     limit: Duration,
     start: Instant,
     /// The end of each connection's time, in µs after `start`.
-    queue: Mutex<VecDeque<(u64, ClientId)>>,
+    queue: Mutex<VecDeque<(u64, Weak<Client>)>>,
 }
 
 impl Deadlines {
@@ -25,23 +26,30 @@ impl Deadlines {
     }
 
     /// Starts the connection's time.
-    pub fn push(&self, client: ClientId) {
+    pub fn push(&self, client: &Arc<Client>) {
         let at = self.micros(Instant::now() + self.limit);
-        self.queue.lock().push_back((at, client));
+        self.queue.lock().push_back((at, Arc::downgrade(client)));
     }
 
-    /// Takes the connections whose time is over. Most of them may have ended.
-    pub fn take_due(&self, now: Instant) -> Vec<ClientId> {
+    /// Ends the connections whose time is over and for which `is_late` still holds. Returns their
+    /// number.
+    pub fn enforce(&self, now: Instant, is_late: impl Fn(&Client) -> bool) -> u64 {
+        let mut ended = 0;
         let now = self.micros(now);
         let mut queue = self.queue.lock();
-        let count = queue.iter().take_while(|(at, _)| *at <= now).count();
-        let due = queue.drain(..count).map(|(_, client)| client).collect();
+        while queue.front().is_some_and(|(at, _)| *at <= now) {
+            let client = queue.pop_front().and_then(|(_, client)| client.upgrade());
+            if let Some(client) = client.filter(|client| is_late(client)) {
+                client.abort();
+                ended += 1;
+            }
+        }
         // Give back the memory that a burst of connections took.
         if queue.capacity() > 64 && queue.len() < queue.capacity() / 4 {
             let room = queue.len() * 2;
             queue.shrink_to(room);
         }
-        due
+        ended
     }
 
     fn micros(&self, at: Instant) -> u64 {

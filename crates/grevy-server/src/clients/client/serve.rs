@@ -131,7 +131,7 @@ impl Serve {
             protocol,
         });
         client.shared.clients.insert(client.clone());
-        client.shared.newcomers.push(client.id());
+        client.shared.newcomers.push(&client);
         Ok(Self {
             client,
             unhandled: None,
@@ -371,7 +371,7 @@ impl Serve {
                 if reason.is_some() && !self.is_ending {
                     // Without a session, the connection has the same time limit as a new one.
                     self.is_ending = true;
-                    self.client.shared.newcomers.push(self.client.id());
+                    self.client.shared.newcomers.push(&self.client);
                 }
                 if self.client.socket.poll_write_ready(cx)?.is_ready() {
                     continue;
@@ -414,7 +414,7 @@ impl Serve {
     fn half_close(&mut self) -> io::Result<()> {
         self.state = State::Draining;
         self.unhandled = None;
-        self.client.shared.lingering.push(self.client.id());
+        self.client.shared.lingering.push(&self.client);
         let mut wire = self.client.wire();
         self.client.leave_line(&mut wire);
         wire.room = 0;
