@@ -143,12 +143,12 @@ impl Node {
     fn forget_lost_learners(&mut self, now: Time) {
         let held = self.wait_for_lost_learner();
         let is_gone = |link, last| !self.peer.serves_learner(link) && now - last >= held;
-        let has_reported = |link: &LinkId| self.reports.contains_key(link);
+        let has_spoken = |link: &LinkId| self.reports.contains_key(link);
         if self
             .reports
             .iter()
             .any(|(link, last)| is_gone(*link, *last))
-            && self.peer.grevy_learners().iter().all(has_reported)
+            && self.peer.grevy_learners().iter().all(has_spoken)
         {
             self.reports.retain(|link, last| !is_gone(*link, *last));
         }

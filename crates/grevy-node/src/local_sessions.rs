@@ -215,14 +215,13 @@ impl Node {
     }
 
     pub(crate) fn expire_local(&mut self, now: Now, clients: &impl Clients) {
-        let due = self.local.clock.due(now.time, AT_ONCE);
-        let resuming = self.resuming_among(due.iter().map(|it| it.0), now.time, clients);
-        for sign in &resuming {
-            self.local.clock.heard(sign.session, sign.at);
+        let mut still_due = 0;
+        for (session, _) in self.local.clock.due(now.time, AT_ONCE) {
+            self.hear_local_resumes(session, now.time, clients);
+            still_due += usize::from(self.local.clock.is_due(session, now.time));
         }
         // Later sessions have not been looked at, and their clients may wait, too.
-        let others = due.len() - resuming.len();
-        for (session, client) in self.local.clock.end_unheard(now.time, others, clients) {
+        for (session, client) in self.local.clock.end_unheard(now.time, still_due, clients) {
             self.local.closing.remove(&session);
             self.outputs.push_back(Output::Expired(session));
             if let Some(client) = client {

@@ -362,8 +362,8 @@ impl SessionClock {
         }
     }
 
-    /// Takes the live sessions of the learner behind `link` for heard when its report after the `last` one was due. That learner may
-    /// have answered their pings until then. A session was alive if its client had spoken within a third of its timeout.
+    /// Counts the sessions of the learner behind `link` as heard half a tick after its `last` report. That learner may have answered
+    /// their pings until then. Leaves out sessions whose deadlines show that they had missed a ping before.
     pub(crate) fn allow_for_lost_report(&mut self, link: LinkId, last: Time) {
         let tick = self.tick;
         for (id, entry) in &mut self.sessions {
@@ -502,7 +502,7 @@ impl SessionClock {
         self.is_due(session, now)
     }
 
-    fn is_due(&self, session: SessionId, now: Time) -> bool {
+    pub(crate) fn is_due(&self, session: SessionId, now: Time) -> bool {
         let entry = self.sessions.get(&session);
         entry.is_some_and(|entry| !entry.closing && entry.deadline <= now)
     }

@@ -27,24 +27,38 @@ impl Node {
     /// Returns signs of life for the global sessions whose clients wait long. The answer waits for all earlier writes,
     /// and so for any disk of the quorum that stands still.
     pub(crate) fn still_resuming(&self, now: Time, clients: &impl Clients) -> Vec<Sign> {
-        let all = self.resuming.keys().copied();
-        self.resuming_among(all.filter(|it| !self.local.clock.knows(*it)), now, clients)
-    }
-
-    /// Returns one sign of life for each of the `sessions` with a client that waits long, and has not hung up.
-    pub(crate) fn resuming_among(
-        &self,
-        sessions: impl Iterator<Item = SessionId>,
-        now: Time,
-        clients: &impl Clients,
-    ) -> Vec<Sign> {
-        let is_alive = |it: &&Resuming| it.waits_long(now) && !clients.drops_stale(it.ask.client);
-        let signs = sessions
-            .filter_map(|session| self.resuming.get(&session)?.iter().rfind(is_alive))
-            .map(|it| Sign::new(it.ask.session, it.ask.timeout, now))
+        let all = self.resuming.values().flatten();
+        let asks = all.filter(|it| it.waits_long(now)).map(|it| it.ask);
+        let signs = asks
+            .filter(|ask| !self.local.clock.knows(ask.session))
+            .filter(|ask| !clients.drops_stale(ask.client))
+            .map(|ask| Sign::new(ask.session, ask.timeout, now))
             .collect();
         clients.release();
         signs
+    }
+
+    /// Moves the deadline of a due local session if a client waits long for it. A client that has hung up
+    /// may have waited for a whole timeout, and may be about to try again.
+    pub(crate) fn hear_local_resumes(
+        &mut self,
+        session: SessionId,
+        now: Time,
+        clients: &impl Clients,
+    ) {
+        let all = self.resuming.get(&session).into_iter().flatten();
+        for Resuming { ask, since, .. } in all.filter(|it| it.waits_long(now)) {
+            let heard = match clients.drops_stale(ask.client) {
+                true => now.min(*since + ask.timeout),
+                false => now,
+            };
+            self.local.clock.heard(session, heard);
+        }
+    }
+
+    /// Gives a short change of roles time to end, before any client is sent away.
+    pub(crate) fn put_off_look_at_resumes(&mut self, now: Time) {
+        self.next_look_at_resumes = now + self.config.tick / LOOKS;
     }
 
     /// The time at which [`Node::give_up_resumes`] has something to do.
@@ -53,13 +67,13 @@ impl Node {
         waits.then_some(self.next_look_at_resumes)
     }
 
-    /// Sends clients away that have waited long at this server while it has no leader. The other servers may serve, and
+    /// Sends clients away that have waited long at this server while its service is paused. The other servers may serve, and
     /// know nothing of the wait.
     pub(crate) fn give_up_resumes(&mut self, now: Time, clients: &impl Clients) {
         if self.resumes_due().is_none_or(|due| now < due) {
             return;
         }
-        self.next_look_at_resumes = now + self.config.tick / LOOKS;
+        self.put_off_look_at_resumes(now);
         // The next leader must not be asked about these: the sessions may move on.
         self.resuming.retain(|session, all| {
             // A local session has no other server.

@@ -534,8 +534,8 @@ impl Serving {
         }
     }
 
-    /// Returns when the connection counts as dead. A third of the session timeout is left to find another server.
-    /// Events do not show that the server has heard the client, but answers may wait behind them.
+    /// Returns when the connection counts as dead. The last third of the timeout after an answer is for finding another server.
+    /// Events do not show that the server has heard the client. They only give an answer time, which may wait behind them.
     fn dead_at(&self, timeout: Duration) -> Time {
         (self.last_answer + timeout * 2 / 3).max(self.last_heard + timeout / 3)
     }

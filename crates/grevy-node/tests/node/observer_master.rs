@@ -298,6 +298,20 @@ fn an_observer_keeps_its_clients_beside_a_voter_that_is_slow_to_join() {
 }
 
 #[test]
+fn an_observer_waits_for_a_slow_follower_that_the_quorum_needs() {
+    let mut cluster = started(3, 1, 1);
+    cluster.finish_all();
+    let old = cluster.leader().unwrap();
+    let slow = usize::from(old == 0);
+    cluster.stuck.insert(slow);
+    cluster.kill(old);
+    cluster.run_for(3 * TICK / 2);
+    cluster.stuck.clear();
+    cluster.run_within("its service", TICK, |it| it.serves(3));
+    assert_eq!(cluster.linked(3), [slow].into());
+}
+
+#[test]
 fn an_observer_tries_the_dead_leader_after_the_live_followers() {
     for seed in 1..12 {
         let mut cluster = started(3, 1, seed);

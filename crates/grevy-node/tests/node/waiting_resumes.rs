@@ -8,6 +8,12 @@ use grevy_proto::SessionId;
 /// The timeout of the sessions, in ms: two ticks.
 const TIMEOUT: i32 = 2 * TICK.as_millis() as i32;
 
+fn with_local_sessions(cluster: &mut Cluster) {
+    cluster.sync_limit = 60;
+    cluster
+        .configure(|config| (config.local_sessions, config.upgrade_local_sessions) = (true, true));
+}
+
 /// Returns a session whose client has lost its connection.
 fn left_session(cluster: &mut Cluster, at: usize) -> SessionId {
     let client = cluster.ask_with_timeout(at, SessionId::NONE, false, TIMEOUT);
@@ -101,11 +107,7 @@ fn a_server_that_has_lost_its_leader_holds_a_handshake_for_a_quarter_of_its_time
 
 #[test]
 fn the_handshake_for_a_local_session_waits_for_the_next_leader() {
-    let (mut cluster, [_, at, _]) = started(|it| {
-        it.configure(|config| {
-            (config.local_sessions, config.upgrade_local_sessions) = (true, true)
-        });
-    });
+    let (mut cluster, [_, at, _]) = started(with_local_sessions);
     let session = left_session(&mut cluster, at);
     cluster.isolate(at, true);
     let client = cluster.ask_with_timeout(at, session, false, TIMEOUT);
@@ -115,13 +117,23 @@ fn the_handshake_for_a_local_session_waits_for_the_next_leader() {
 }
 
 #[test]
+fn a_local_session_outlasts_the_pause_between_two_handshakes_that_wait() {
+    for (pause, lasts) in [(3 * TICK / 2, true), (4 * TICK, false)] {
+        let (mut cluster, voters @ [_, at, _]) = started(with_local_sessions);
+        let (first, session) = resume_behind_stuck_write(&mut cluster, voters, at);
+        cluster.run_for(2 * TICK);
+        cluster.disconnect(at, first);
+        cluster.run_for(pause);
+        let second = cluster.ask_with_timeout(at, session, false, TIMEOUT);
+        cluster.stuck.clear();
+        cluster.finish_all();
+        assert_eq!(cluster.closing(at, second).is_none(), lasts, "{pause:?}");
+    }
+}
+
+#[test]
 fn many_local_sessions_last_while_their_handshakes_wait_and_silent_ones_among_them_end() {
-    let (mut cluster, voters @ [_, at, _]) = started(|it| {
-        it.sync_limit = 60;
-        it.configure(|config| {
-            (config.local_sessions, config.upgrade_local_sessions) = (true, true)
-        });
-    });
+    let (mut cluster, voters @ [_, at, _]) = started(with_local_sessions);
     let sessions = [(); 60].map(|()| left_session(&mut cluster, at));
     resume_behind_stuck_write(&mut cluster, voters, at);
     let resumed: Vec<_> = sessions.iter().step_by(2).collect();

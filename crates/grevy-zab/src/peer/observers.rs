@@ -6,9 +6,12 @@ use crate::leader::Leader;
 use crate::output::{LinkId, Output};
 use crate::time::Time;
 use alloc::vec::Vec;
+use core::time::Duration;
 use grevy_proto::ServerId;
 
 pub(super) const NO_OBSERVERS: &str = "this server does not follow, and serves no observers";
+/// Least time for a live follower to answer an observer, which may be far away.
+const LEAST_WAIT: Duration = Duration::from_millis(500);
 
 // As a follower.
 impl Peer {
@@ -132,9 +135,9 @@ impl Peer {
         if self.common.silent_voters.contains(&master) {
             return Some(self.found_at + tick / 4);
         }
-        let has_clients = self
-            .served_until
-            .is_some_and(|end| self.found_at < end + tick * 2);
-        has_clients.then(|| self.found_at + tick / 2)
+        let at = self.found_at + (tick / 2).max(LEAST_WAIT);
+        let may_hold_clients = self.served_until.is_some_and(|end| at < end + tick * 2);
+        // No server would serve sooner than a follower that the quorum needs.
+        (may_hold_clients && self.common.may_do_without(master)).then_some(at)
     }
 }

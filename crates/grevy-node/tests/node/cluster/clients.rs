@@ -160,12 +160,12 @@ impl Cluster {
         run.clients.with(client, |c| c.is_receptive(config)) == Some(true)
     }
 
-    /// Why the client's connection is being closed, if it is.
     /// Returns how often the node has asked since the last call whether a waiting client has hung up.
     pub fn take_looks_for_hangups(&mut self, at: usize) -> usize {
         self.run(at).clients.looks_for_hangups.take()
     }
 
+    /// Why the client's connection is being closed, if it is.
     pub fn closing(&self, at: usize, client: ClientId) -> Option<CloseReason> {
         let run = self.servers[at].run.as_ref()?;
         run.clients.with(client, |c| c.closing().cloned())?
