@@ -17,6 +17,7 @@ use crate::store::{Dirs, Store, VERSION, list_or_nothing};
 use grevy_proto::Zxid;
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 const FOLDER: &str = "set-aside";
 /// Folders for replaced histories.
@@ -41,6 +42,9 @@ const MAX_WAIT: i64 = 10_000;
 /// The most bytes of transactions that are read to judge them. More than that counts as
 /// acknowledged.
 const MAX_TAIL: u64 = 64 << 20;
+
+/// Held while copies are made or deleted. An unfinished copy looks like the remains of a crash to another thread.
+static CHANGING: Mutex<()> = Mutex::new(());
 
 /// Whether a copy was made.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,6 +86,7 @@ pub fn folder(dirs: &Dirs) -> PathBuf {
 /// # Errors
 /// If the disk fails. Some of the copy may be left.
 pub fn delete_oldest(disk: &dyn Disk, dirs: &Dirs, now: i64) -> Result<Option<PathBuf>, DiskError> {
+    let _changing = CHANGING.lock().unwrap_or_else(PoisonError::into_inner);
     let parent = folder(dirs);
     let find = |name: &&str| CopyFolder::find(disk, parent.join(name));
     let mut folders: Vec<CopyFolder> = HISTORIES.iter().map(find).collect::<Result<_, _>>()?;
@@ -136,6 +141,7 @@ impl Store {
 
     /// Copies the newest state to the folder of these `names` that has no copy or the oldest one.
     fn copy_to(&self, names: &[&str], now: i64, max_bytes: u64) -> Result<CopyOutcome, DiskError> {
+        let _changing = CHANGING.lock().unwrap_or_else(PoisonError::into_inner);
         let disk = &**self.disk();
         let sources = self.newest_state()?;
         if sources.is_empty() {

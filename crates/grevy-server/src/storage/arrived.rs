@@ -43,7 +43,7 @@ impl Arrived {
         })
     }
 
-    /// Removes a snapshot that will not be installed, and frees its tree, in another thread. An election may need the caller's.
+    /// Removes a snapshot that will not be installed, and frees its tree, in another thread. An election may need the caller's thread.
     pub fn discard(self) {
         let Self { file, state, .. } = self;
         let thread = std::thread::Builder::new().name("free-snapshot".to_owned());

@@ -182,9 +182,14 @@ struct Needless {
 impl Needless {
     /// Notes that only files from `zxid` on are needed now.
     fn note(&mut self, zxid: Zxid, now: Instant) {
-        match self.needed_from.back() {
-            Some((known, _)) if *known >= zxid => {}
-            _ => self.needed_from.push_back((zxid, now)),
+        // A leader may have replaced the history by a shorter one.
+        self.needed_from.retain(|(known, _)| *known <= zxid);
+        if self
+            .needed_from
+            .back()
+            .is_none_or(|(known, _)| *known < zxid)
+        {
+            self.needed_from.push_back((zxid, now));
         }
     }
 
@@ -223,6 +228,16 @@ mod tests {
         let spared = [1 << 10, 100 << 20, 2 << 30].map(|len| most_spared(3, len));
         assert_eq!(spared, [1 << 20, 10, 3]);
         assert_eq!(most_spared(5, 2 << 30), 5);
+    }
+
+    #[test]
+    fn files_of_a_shorter_history_get_their_own_time() {
+        let (start, grace) = (Instant::now(), Duration::from_secs(10));
+        let mut needless = Needless::default();
+        needless.note(Zxid(7), start);
+        needless.note(Zxid(3), start + 2 * grace);
+        let since = [2, 3].map(|times| needless.since(start + times * grace, grace));
+        assert_eq!(since, [Zxid::ZERO, Zxid(3)]);
     }
 
     #[test]

@@ -73,6 +73,8 @@ impl Snapshotter {
 
 /// Writes a snapshot and reports it. Returns whether it is complete.
 fn snapshot(shared: &Shared, info: SnapshotInfo) -> bool {
+    // While this lock is held, the history is not rewritten. A later report could name a snapshot that is gone.
+    let _writing = shared.snapshot_lock.lock();
     let start = Instant::now();
     let result = write(shared, info);
     let written = matches!(result, Ok(Ended::Written(_)));
@@ -116,8 +118,6 @@ fn snapshot(shared: &Shared, info: SnapshotInfo) -> bool {
 }
 
 fn write(shared: &Shared, info: SnapshotInfo) -> Result<Ended, DiskError> {
-    // While this lock is held, the history is not rewritten.
-    let _writing = shared.snapshot_lock.lock();
     let (board, compression) = (&shared.snapshots, options::compression(&shared.config));
     let mut writer = board.at_disk(|| shared.store.snapshot(info.zxid, compression))?;
     shared.node.snapshot_readable();

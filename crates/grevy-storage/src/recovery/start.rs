@@ -364,7 +364,11 @@ impl Recovery<'_> {
         } = judged;
         let disk = &**self.disk;
         for leftover in &survey.leftovers {
-            disk.remove(leftover)?;
+            // During a reload, the thread of an ended link may have removed its snapshot itself.
+            match disk.remove(leftover) {
+                Err(error) if error.is_not_found() => {}
+                removed => removed?,
+            }
         }
         for &file in &history.replayed.apart {
             apart::rename(disk, self.logs, &names::log(file))?;

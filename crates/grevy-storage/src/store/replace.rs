@@ -41,7 +41,7 @@ impl Store {
         if to > last {
             return Err(TruncateError::Beyond { last });
         }
-        // A purge would take the snapshot below the cut for superseded by those that go.
+        // A purge could delete the snapshot below the cut, because those above it seem to supersede it.
         let snapshots = self.snapshot_zxids().map_err(LogError::Disk)?;
         let removes_snapshots = snapshots.iter().any(|at| *at > to);
         let _no_purge = removes_snapshots.then(|| self.exclude_purges());
@@ -93,8 +93,9 @@ impl Store {
             // Until the log is gone, another history seems to go on from the snapshot.
             epochs.mark_incomplete()?;
         }
-        // A purge would take a snapshot below this server's own for superseded.
-        let _no_purge = (zxid < log.last_zxid()).then(|| self.exclude_purges());
+        // A purge would delete a snapshot below this server's own, and logs that are about to be renamed.
+        let is_in_danger = zxid < log.last_zxid() || replaced == Replaced::Renamed;
+        let _no_purge = is_in_danger.then(|| self.exclude_purges());
         let file = sealed.install()?;
         self.rebase(log, zxid, kept, replaced)?;
         Ok(file)

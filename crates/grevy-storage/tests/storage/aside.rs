@@ -6,6 +6,7 @@ use grevy_storage::aside::{self, CopyOutcome};
 use grevy_storage::testing::MemDisk;
 use grevy_storage::{Compression, Dirs, Store};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 const ENOUGH: u64 = 1 << 20;
 
@@ -245,5 +246,27 @@ fn a_crash_while_copying_harms_nothing() {
         assert_eq!(model.last(), z(0, 9), "{step}");
         let kept = opened.store.set_aside(2, ENOUGH).unwrap();
         assert!(matches!(kept, CopyOutcome::Kept(_)), "{step}");
+    }
+}
+
+#[test]
+fn making_room_in_another_thread_spares_a_copy_that_is_being_made() {
+    for _ in 0..50 {
+        let disk = filled(9);
+        let (opened, _) = open(&disk).unwrap();
+        let (is_done, dirs) = (AtomicBool::new(false), opened.store.dirs());
+        let kept = std::thread::scope(|scope| {
+            scope.spawn(|| {
+                while !is_done.load(Ordering::Relaxed) {
+                    assert_eq!(aside::delete_oldest(&disk, dirs, 1).unwrap(), None);
+                    std::thread::yield_now();
+                }
+            });
+            let kept = opened.store.set_aside(1, ENOUGH);
+            is_done.store(true, Ordering::Relaxed);
+            kept
+        });
+        assert_eq!(kept.unwrap(), CopyOutcome::Kept(place(1)));
+        assert_eq!(last_of(&disk, place(1)), z(0, 9));
     }
 }

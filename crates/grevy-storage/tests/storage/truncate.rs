@@ -3,9 +3,9 @@
 use crate::support::*;
 use grevy_proto::{Epoch, Zxid};
 use grevy_storage::log::{Log, TruncateError};
-use grevy_storage::snapshot::Trailers;
+use grevy_storage::snapshot::{Fed, SealedSnapshot, Trailers};
 use grevy_storage::testing::MemDisk;
-use grevy_storage::{Compression, Opened, RecoveryError, Replaced, Store};
+use grevy_storage::{Compression, Opened, Recover, RecoveryError, Rejected, Replaced, Store};
 use std::path::Path;
 use std::sync::mpsc;
 use std::thread;
@@ -191,6 +191,35 @@ fn a_purge_during_a_truncation_leaves_the_snapshot_below_the_cut() {
         truncated.unwrap();
     });
     assert_eq!(recovered(store).last(), z(0, 7));
+}
+
+#[test]
+fn a_reload_succeeds_although_a_received_snapshot_is_removed_meanwhile() {
+    struct Removing(Model, Option<SealedSnapshot>);
+    impl Recover for Removing {
+        fn begin(&mut self, zxid: Option<Zxid>) {
+            self.1
+                .take()
+                .map(SealedSnapshot::discard)
+                .transpose()
+                .unwrap();
+            self.0.begin(zxid);
+        }
+        fn snapshot_chunk(&mut self, chunk: &[u8]) -> Result<Fed, Rejected> {
+            self.0.snapshot_chunk(chunk)
+        }
+        fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), Rejected> {
+            self.0.txn(zxid, bytes)
+        }
+    }
+    let (_disk, Opened { store, .. }) = scene();
+    let mut writer = store
+        .receive_snapshot(z(4, 1), Compression::None, 1)
+        .unwrap();
+    writer.write(&body(z(4, 1))).unwrap();
+    let mut state = Removing(Model::default(), Some(writer.seal(Trailers::None).unwrap()));
+    drop(store.recover(&mut state).unwrap());
+    assert_eq!(state.0.last(), z(3, 3));
 }
 
 #[test]
