@@ -57,22 +57,29 @@ impl Pace {
 /// Cuts work that goes on in small steps into pieces, and rests after each.
 #[derive(Debug)]
 pub(crate) struct Pieces {
+    /// The end of all rests.
+    hurries_from: Instant,
     began: Instant,
     bytes: usize,
 }
 
 impl Pieces {
-    pub(crate) fn new() -> Self {
+    /// Begins work that goes on without rests once it has taken `patience`.
+    pub(crate) fn new(patience: Duration) -> Self {
         let began = Instant::now();
-        Self { began, bytes: 0 }
+        Self {
+            hurries_from: began + patience,
+            began,
+            bytes: 0,
+        }
     }
 
     /// Counts the bytes of a step, and rests if they complete a piece.
     pub(crate) fn count(&mut self, bytes: usize) {
         self.bytes += bytes;
-        if self.bytes >= PIECE {
+        if self.bytes >= PIECE && self.began < self.hurries_from {
             Pace::rest_since(self.began);
-            *self = Self::new();
+            (self.began, self.bytes) = (Instant::now(), 0);
         }
     }
 }
@@ -90,6 +97,15 @@ mod tests {
         let ms = Duration::from_millis;
         let rests = [0, 1, 4, 100].map(|took| rest_after(ms(took)));
         assert_eq!(rests, [0, 2, 8, 10].map(ms));
+    }
+
+    #[test]
+    fn steps_are_followed_by_a_rest_after_each_piece_while_there_is_time() {
+        for (seconds, unrested) in [(3600, PIECE / 2), (0, 5 * PIECE / 2)] {
+            let mut pieces = Pieces::new(Duration::from_secs(seconds));
+            (0..5).for_each(|_| pieces.count(PIECE / 2));
+            assert_eq!(pieces.bytes, unrested);
+        }
     }
 
     #[test]

@@ -11,6 +11,10 @@ use crate::{header, names};
 use grevy_proto::Zxid;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// Time after which a patient read no longer rests. A leader keeps all new transactions in memory meanwhile.
+const PATIENCE: Duration = Duration::from_secs(1);
 
 /// Transactions with their zxids, as they stand in the log.
 pub type Entries = Vec<(Zxid, Arc<[u8]>)>;
@@ -183,7 +187,7 @@ fn try_walk(
     let start = files.iter().rposition(|&file| file <= after).unwrap_or(0);
     let mut anchored = range.snapshots.contains(&after) || after == Zxid::ZERO;
     let mut chain = Chain::new(disk, dir, after, range.snapshots)?;
-    let mut pieces = range.is_patient.then(Pieces::new);
+    let mut pieces = range.is_patient.then(|| Pieces::new(PATIENCE));
     for &file in files.get(start..).unwrap_or_default() {
         let mut reader = bookmarks::open(disk, dir, file, *bookmark)?;
         loop {

@@ -282,8 +282,9 @@ pub(super) fn read(shared: &Arc<Shared>, link: LinkId, after: Zxid, until: Zxid)
                 }
             };
             let count = budget.read_back() / SHORT_ENTRY;
-            // No client waits for a learner that has just started, unless this leader needs it to serve.
-            let is_patient = observers.is_none() && shared.node.serves_clients();
+            // Only a Grevy server that has served keeps clients waiting meanwhile, or a leader that needs this learner.
+            let has_served = observers.is_some();
+            let is_patient = !has_served && shared.node.serves_clients();
             let found = shared
                 .store
                 .read_log_paced(after, until, limit, count, is_patient);
