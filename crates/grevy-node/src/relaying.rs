@@ -39,8 +39,6 @@ pub(crate) struct Revalidations {
 /// The reports of one observer.
 #[derive(Debug, Default)]
 struct Reported {
-    /// The observer, which may have lost its link since.
-    observer: Option<ServerId>,
     /// Time of the last one.
     at: Time,
     /// The live sessions, each with its timeout and the time of the report that named it last.
@@ -72,6 +70,16 @@ impl Revalidations {
     pub fn forget(&mut self, session: SessionId) {
         self.homes.remove(&session);
         self.dropped.remove(&session);
+        self.forget_reports(session);
+    }
+
+    /// Notes where the session comes in now. A late observer that the session has left no longer keeps it open.
+    fn move_home(&mut self, session: SessionId, home: Option<ServerId>) {
+        self.homes.insert(session, home);
+        self.forget_reports(session);
+    }
+
+    fn forget_reports(&mut self, session: SessionId) {
         for reported in self.reports.values_mut() {
             reported.heard.remove(&session);
         }
@@ -102,7 +110,7 @@ impl Revalidations {
 
     /// Notes a check for a client of this server.
     pub fn push_own(&mut self, session: SessionId, timeout: i32) {
-        self.homes.insert(session, None);
+        self.move_home(session, None);
         self.asked.push_back(SessionCheck {
             session,
             timeout,
@@ -189,7 +197,7 @@ impl Node {
         // Cuts off a connection of this server, as the leader would at another server.
         self.cut_off_present(clients, session);
         let home = self.peer.observer(link);
-        self.revalidations.homes.insert(session, home);
+        self.revalidations.move_home(session, home);
         self.revalidations.asked.push_back(SessionCheck {
             session,
             timeout,
@@ -230,7 +238,7 @@ impl Node {
     /// Notes sessions that an observer heard; the next ping reports them to the leader.
     pub(crate) fn relay_heard(&mut self, now: Now, link: LinkId, heard: &[(SessionId, i32)]) {
         let reported = self.revalidations.reports.entry(link).or_default();
-        (reported.at, reported.observer) = (now.time, self.peer.observer(link));
+        reported.at = now.time;
         // Most answers to the pings for syncs name nobody.
         if heard.is_empty() {
             return;
@@ -259,21 +267,18 @@ impl Node {
     /// `searched`: the time up to which the last report has looked.
     pub(crate) fn heard_by_late(&mut self, now: Now, searched: Time) -> Vec<Sign> {
         let held = self.wait_for_lost_learner();
-        let Revalidations { homes, reports, .. } = &mut self.revalidations;
+        let reports = &mut self.revalidations.reports;
         reports.retain(|link, it| self.peer.serves_observer(*link) || now.time - it.at < held);
         let mut all = Vec::new();
-        for (link, reported) in reports {
+        for reported in reports.values() {
             let due = reported.at + self.config.tick;
             if now.time <= due {
                 continue;
             }
             // A short timeout may run out before the first call that finds the observer late.
             let judged = if searched <= due { due } else { now.time };
-            let observer = self.peer.observer(*link).or(reported.observer);
-            let is_there =
-                |session: &SessionId| homes.get(session).is_none_or(|home| *home == observer);
             for (session, (timeout, at)) in &reported.heard {
-                if judged - *at < millis(*timeout) && is_there(session) {
+                if judged - *at < millis(*timeout) {
                     all.push(Sign::new(*session, millis(*timeout), now.time));
                 }
             }

@@ -89,6 +89,11 @@ impl Session {
         }
     }
 
+    /// Whether the learner behind `link` may have the client.
+    fn may_be_at(&self, link: LinkId) -> bool {
+        [self.reporter, self.other_reporter].contains(&Some(link))
+    }
+
     /// Moves the deadline on for a sign of life.
     fn renew(&mut self, id: SessionId, deadline: Time, deadlines: &mut Deadlines) {
         if deadline > self.deadline {
@@ -353,10 +358,10 @@ impl SessionClock {
         }
     }
 
-    /// Adds `time` to the deadlines of the sessions that the learner behind `link` has reported last.
+    /// Adds `time` to the deadlines of the sessions that may be at the learner behind `link`.
     pub(crate) fn put_off_reported_by(&mut self, link: LinkId, time: Duration) {
         for (id, entry) in &mut self.sessions {
-            if entry.reporter == Some(link) {
+            if entry.may_be_at(link) {
                 entry.put_off(*id, entry.deadline + time, &mut self.deadlines);
             }
         }
@@ -368,7 +373,7 @@ impl SessionClock {
         let tick = self.tick;
         for (id, entry) in &mut self.sessions {
             let timeout = entry.timeout();
-            if entry.reporter == Some(link) && entry.deadline + tick >= last + timeout * 2 / 3 {
+            if entry.may_be_at(link) && entry.deadline + tick >= last + timeout * 2 / 3 {
                 let deadline = next_tick(last + tick / 2 + timeout, tick);
                 entry.put_off(*id, deadline, &mut self.deadlines);
             }

@@ -290,3 +290,17 @@ fn a_restart_adds_new_sessions_and_keeps_connections_only_for_open_ones() {
     );
     assert!(clock.len() == 5 && clock.is_open(SessionId(6)));
 }
+
+#[test]
+fn a_session_that_two_learners_report_gets_more_time_if_either_is_lost() {
+    let (timeout, links) = (Duration::from_millis(900), [LINK, LinkId(6)]);
+    let reports = BTreeMap::from(links.map(|link| (link, ms(1000))));
+    for lost in links {
+        let mut clock = clock();
+        for link in links {
+            clock.reported(S, timeout, link, ms(1000), &reports);
+        }
+        clock.allow_for_lost_report(lost, ms(1200));
+        assert_eq!(clock.next_deadline(), Some(ms(2200)));
+    }
+}

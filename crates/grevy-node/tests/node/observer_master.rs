@@ -159,6 +159,39 @@ fn a_session_at_an_observer_that_stands_still_gets_twice_its_timeout() {
     assert!(!cluster.knows_session(0, session));
 }
 
+#[test]
+fn a_session_gets_twice_its_timeout_also_at_a_follower_where_it_has_been_before() {
+    let mut cluster = Cluster::new(3, 1, 1);
+    cluster.limits.observer_masters = true;
+    cluster.configure(|config| config.max_session_timeout = Duration::from_secs(2));
+    cluster.start_all();
+    cluster.all_serve(SECONDS * 2);
+    let (leader, master) = (
+        cluster.leader().unwrap(),
+        *cluster.linked(3).first().unwrap(),
+    );
+    let (other, (_, session)) = (3 - leader - master, open(&mut cluster, leader));
+    let [_, client] = [other, 3].map(|at| {
+        let client = cluster.resume(at, session);
+        cluster.finish_all();
+        client
+    });
+    cluster.kill(master);
+    cluster.run_until("the other follower", SECONDS, |it| {
+        it.serves(3) && it.linked(3).contains(&other)
+    });
+    for _ in 0..6 {
+        cluster.request(3, client, OpCode::Ping, &[]);
+        cluster.run_for(TICK);
+    }
+    cluster.hang(3);
+    let is_open = [3, 2].map(|seconds| {
+        cluster.run_for(Duration::from_secs(seconds));
+        cluster.knows_session(leader, session)
+    });
+    assert_eq!(is_open, [true, false]);
+}
+
 /// Locks of a client that is dead must not stay for longer.
 #[test]
 fn a_session_that_fell_silent_before_its_observer_gets_no_third_timeout() {
