@@ -51,6 +51,8 @@ enum Probe {
     Unsent,
     Sent(Time),
     Answered(Time),
+    /// This server has stood still while the probe was under way.
+    Spoiled,
     /// The leader is of an earlier version, and gets no further probes.
     Refused,
 }
@@ -73,7 +75,7 @@ impl LinkDelay {
             Probe::Unsent => true,
             Probe::Answered(sent) if self.bytes < FEW_BYTES => now >= sent + CALM_INTERVAL,
             Probe::Answered(sent) => now >= sent + BUSY_INTERVAL,
-            Probe::Sent(_) | Probe::Refused => false,
+            Probe::Sent(_) | Probe::Spoiled | Probe::Refused => false,
         }
     }
 
@@ -93,6 +95,13 @@ impl Node {
     /// do not count. Zero under a Java leader, and at observers behind followers.
     pub fn link_delay(&self) -> Duration {
         self.link_delay.delay
+    }
+
+    /// Reports that this server has just stood still. The answer to a probe that is under way then says nothing about the link.
+    pub fn spoil_probe(&mut self) {
+        if let Probe::Sent(_) = self.link_delay.probe {
+            self.link_delay.probe = Probe::Spoiled;
+        }
     }
 
     /// Sends the leader a probe if one is due. The timeout is the bitwise complement of the delay in µs.
@@ -132,14 +141,15 @@ impl Node {
     /// Handles the leader's answer to a probe.
     pub(crate) fn probe_answered(&mut self, now: Time, is_understood: bool) {
         let link = &mut self.link_delay;
-        let Probe::Sent(sent) = link.probe else {
-            return;
+        let next = match link.probe {
+            Probe::Sent(sent) => {
+                link.measure(now - sent);
+                Probe::Answered(sent)
+            }
+            Probe::Spoiled => Probe::Unsent,
+            _ => return,
         };
-        link.measure(now - sent);
-        link.probe = match is_understood {
-            true => Probe::Answered(sent),
-            false => Probe::Refused,
-        };
+        link.probe = if is_understood { next } else { Probe::Refused };
         if link.delay >= NOTICED && now >= link.quiet_until {
             link.quiet_until = now + REMINDER;
             let (millis, kib) = (link.delay.as_millis(), link.bytes >> 10);

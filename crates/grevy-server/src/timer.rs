@@ -76,8 +76,11 @@ pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
         }
         notice_pause(&driver, shared.clock.now());
         let now = Instant::now().into_std();
-        let expired = shared.newcomers.enforce(now, Client::lacks_session);
-        shared.metrics.sessionless_connections_expired.add(expired);
+        // After a pause, handshakes may wait in their sockets.
+        if !driver.pulse.has_just_stood_still(shared.clock.time()) {
+            let expired = shared.newcomers.enforce(now, Client::lacks_session);
+            shared.metrics.sessionless_connections_expired.add(expired);
+        }
         shared.lingering.enforce(now, |_| true);
         // Those who were let in may have left without asking for anything.
         shared.clients.let_in();

@@ -117,7 +117,12 @@ fn sessions_wait_for_the_report_of_an_observer_whose_writes_still_arrive() {
 }
 
 /// Returns an ensemble in which the probes of so many followers have waited three ticks behind a long write.
-fn after_slow_probes(slow: usize, leaders_are_java: bool) -> (Cluster, [usize; 3]) {
+/// `have_paused`: these followers are told that they stood still meanwhile.
+fn after_slow_probes(
+    slow: usize,
+    leaders_are_java: bool,
+    have_paused: bool,
+) -> (Cluster, [usize; 3]) {
     let (mut cluster, roles) = started(|it| it.leaders_are_java = leaders_are_java);
     let (leader, slow) = (roles[0], &roles[1..=slow]);
     let client = open(&mut cluster, leader);
@@ -129,6 +134,9 @@ fn after_slow_probes(slow: usize, leaders_are_java: bool) -> (Cluster, [usize; 3
         send_very_long_write(&mut cluster, leader, client);
         cluster.behind = slow.iter().copied().collect();
         cluster.run_for(3 * TICK);
+        for at in slow.iter().filter(|_| have_paused) {
+            cluster.call(*at, |node, _, _, _| node.spoil_probe());
+        }
         cluster.behind = [leader].into();
         cluster.finish_all();
     }
@@ -140,7 +148,7 @@ fn after_slow_probes(slow: usize, leaders_are_java: bool) -> (Cluster, [usize; 3
 #[test]
 fn a_leader_has_a_delay_only_if_its_quorum_has_one() {
     for (slow, expected) in [(1, [false, true, false]), (2, [true; 3])] {
-        let (cluster, roles) = after_slow_probes(slow, false);
+        let (cluster, roles) = after_slow_probes(slow, false, false);
         let is_delayed = roles.map(|at| cluster.node(at).link_delay() > 2 * TICK);
         assert_eq!(is_delayed, expected);
         assert!(has_note(&cluster, "check the network"));
@@ -148,8 +156,16 @@ fn a_leader_has_a_delay_only_if_its_quorum_has_one() {
 }
 
 #[test]
+fn followers_that_stood_still_do_not_blame_the_network() {
+    let (cluster, roles) = after_slow_probes(2, false, true);
+    let delays = roles.map(|at| cluster.node(at).link_delay());
+    assert_eq!(delays, [Duration::ZERO; 3]);
+    assert!(!has_note(&cluster, "check the network"));
+}
+
+#[test]
 fn a_java_leader_gets_no_probes() {
-    let (cluster, [_, follower, _]) = after_slow_probes(2, true);
+    let (cluster, [_, follower, _]) = after_slow_probes(2, true, false);
     assert_eq!(cluster.node(follower).link_delay(), Duration::ZERO);
 }
 

@@ -48,7 +48,11 @@ impl Events for Driver {
 
     fn link_packets(&self, link: LinkId, accepted: Option<LearnerPort>, packets: Vec<Packet>) {
         let now = self.clock.now();
+        let has_paused = self.pulse.has_just_stood_still(now.time);
         self.with_node(|node, clients| {
+            if has_paused {
+                node.spoil_probe();
+            }
             match accepted {
                 Some(LearnerPort::Quorum) => node.link_accepted(now, link),
                 Some(LearnerPort::Observers) => node.observer_accepted(now, link),

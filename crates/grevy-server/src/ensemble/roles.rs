@@ -224,6 +224,8 @@ impl Roles {
         let without = now - since;
         self.reminder = now + without.clamp(FIRST_REMINDER, LONGEST_SILENCE);
         let (seconds, why) = (without.as_secs(), without_leader(node.peer()));
-        Some(Line::warn(format!("{seconds} s without a leader: {why}")))
+        let mut text = format!("{seconds} s without a leader: {why}");
+        self.pauses.admit(&mut text, now);
+        Some(Line::warn(text))
     }
 }

@@ -386,6 +386,16 @@ fn a_reminder_says_once_that_there_is_no_leader() {
 }
 
 #[test]
+fn a_reminder_tells_of_the_servers_own_pause() {
+    let mut member = Member::new();
+    member.connected(1, false);
+    member.roles.pauses.pulse.beat(member.now.time);
+    member.pass(Duration::from_secs(8));
+    let line = member.roles.remind(&member.node, member.now.time).unwrap();
+    assert!(line.text.ends_with("; this server stood still just before"));
+}
+
+#[test]
 fn server_with_failed_storage_logs_no_reminder() {
     let mut member = Member::new();
     member.connected(1, true);

@@ -64,7 +64,7 @@ const LONGEST_SILENCE: Duration = Duration::from_secs(2 * 32_767);
 
 /// Has the system probe whether the machine at the other end still exists, for connections that may
 /// be silent for long. Returns the time after which it counts as gone: `silence`, unless that is
-/// too short or too long.
+/// too short or too long. On Linux, bytes that cannot be delivered for that time end the connection, too.
 ///
 /// # Errors
 /// If the system refuses.

@@ -119,3 +119,6 @@ pub trait Events: Send + Sync {
         false
     }
 }
+
+/// The end of a line about a connection that may have failed because of this server's own pause.
+const OWN_PAUSE: &str = "; this server stood still meanwhile";

@@ -35,7 +35,7 @@ impl Client {
     }
 
     /// Returns the bytes of all expected answers, if there is no room for these and a further one of so many `bytes`.
-    /// A request that has waited has room.
+    /// A request that has left the line has room.
     #[inline]
     pub(super) fn lacks_room(&self, wire: &Wire, bytes: impl FnOnce() -> usize) -> Option<usize> {
         let all = || bytes() + wire.conn.bytes_expected();

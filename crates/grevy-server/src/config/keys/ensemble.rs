@@ -28,8 +28,8 @@ keys! {
     "oraclePath" Cfg, Path, Unset, NotYet("asking an oracle"), "A file that breaks ties in an ensemble of two.";
     "readonlymode.enabled" Bare, Flag, Value("false"), InEnsemble, "Serves [reads without a quorum](ensembles.md#read-only-mode)";
     "electionPortBindRetry" Property, count(0), Value("3"), InEnsemble, "Attempts to open the election port; 0: no limit";
-    "cnxTimeout" Property, ms(1), Value("5000"), InEnsemble, "Time to connect to an election port after its name is found, and to read from it; -1 or 0: `syncLimit`";
-    "quorumCnxnTimeoutMs" Property, ms(-1), Value("-1"), InEnsemble, "Time to connect to an election port after its name is found, and to read from it; -1 or 0: `syncLimit`";
+    "cnxTimeout" Property, ms(1), Value("5000"), InEnsemble, "Time to connect to another server after its name is found, and to read from its election port; -1 or 0: `syncLimit`";
+    "quorumCnxnTimeoutMs" Property, ms(-1), Value("-1"), InEnsemble, "Time to connect to another server after its name is found, and to read from its election port; -1 or 0: `syncLimit`";
     "tcpKeepAlive" Property, Flag, Value("false"), ALWAYS, "Whether connections of the election port use TCP keep-alive.";
     "fastleader.minNotificationInterval" Property, ms(1), Value("200"), InEnsemble, "First and longest pause before a notification is repeated";
     "fastleader.maxNotificationInterval" Property, ms(1), Value("60000"), InEnsemble, "First and longest pause before a notification is repeated";

@@ -400,6 +400,7 @@ impl Peer {
         if pauses.taken().is_multiple_of(LINE_EVERY) {
             let advice = match secure::is_insecure(error) {
                 true => "",
+                false if context.events.has_just_stood_still() => crate::peers::OWN_PAUSE,
                 false => "; is it running, and is that address right?",
             };
             warn!(

@@ -387,7 +387,7 @@ impl Link {
     }
 
     /// Waits until the queue has been too long, and then for `silence`. A frozen joiner would otherwise stay for `initLimit`.
-    /// A learner that serves must not go sooner, because its sessions wait for its reports only while it is connected.
+    /// The wait keeps a serving learner connected for as long as its sessions may wait for its reports.
     pub(super) async fn overflow(&self, silence: Duration) -> io::Error {
         loop {
             self.overflowed.notified().await;
@@ -413,7 +413,7 @@ impl Link {
 
 /// Returns the time after which undelivered bytes end a link. `None` leaves that to the system.
 fn delivery_limit(dialled: bool, patience: Duration) -> Option<Duration> {
-    // A limit overrides a learner's probes. The learner would wait `initLimit` for a leader that is gone.
+    // A dialled link keeps the limit that came with its probes. The learner would wait `initLimit` for a leader that is gone.
     (!dialled && patience < USUAL_DELIVERY).then(|| patience.max(SHORTEST_SILENCE))
 }
 

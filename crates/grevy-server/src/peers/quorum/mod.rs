@@ -138,6 +138,9 @@ impl QuorumPort {
                     let server = dial.leader.0;
                     let advice = match secure::is_insecure(&error) {
                         true => String::new(),
+                        false if quorum.events.has_just_stood_still() => {
+                            super::OWN_PAUSE.to_owned()
+                        }
                         false => {
                             format!("; is that address right in its server.{server} line here?")
                         }

@@ -75,7 +75,7 @@ impl Task {
             let is_refused = insecure.is_some();
             let why = insecure.unwrap_or_else(|| ended.to_string());
             let cause = match self.events.has_just_stood_still() {
-                true => "; this server stood still meanwhile",
+                true => crate::peers::OWN_PAUSE,
                 false => "",
             };
             let address = link.address();
