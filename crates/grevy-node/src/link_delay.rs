@@ -146,7 +146,10 @@ impl Node {
                 link.measure(now - sent);
                 Probe::Answered(sent)
             }
-            Probe::Spoiled => Probe::Unsent,
+            Probe::Spoiled => {
+                link.delay = Duration::ZERO;
+                Probe::Answered(now)
+            }
             _ => return,
         };
         link.probe = if is_understood { next } else { Probe::Refused };

@@ -52,7 +52,10 @@ impl Node {
                 true => now.min(*since + ask.timeout),
                 false => now,
             };
-            self.local.clock.heard(session, heard);
+            // A session that stays due must keep its place among the others.
+            if heard + self.local.clock.timeout(session) > now {
+                self.local.clock.heard(session, heard);
+            }
         }
     }
 

@@ -13,6 +13,8 @@ use tracing::warn;
 
 /// Interval between checks of the connections' time limits.
 const BEAT: Duration = Duration::from_millis(250);
+/// Most checks in a row that spare connections without a session, because of pauses. These take a second of running.
+const SPARING_ROUNDS: u32 = 40;
 
 /// Notices a pause of the whole process. Clients and other servers are then heard before any
 /// session expires.
@@ -66,6 +68,7 @@ fn set_alarm(driver: &Driver) {
 pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
     driver.pulse.beat(shared.clock.time());
     let mut watch_limit = WatchLimit::new(process::memory_limit());
+    let mut spared = 0;
     loop {
         let are_watches_near = watch_limit.note_growth(&shared);
         // A pause counts from the last beat. Between many pauses, sessions must not get the time back in which the server ran.
@@ -77,7 +80,10 @@ pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
         notice_pause(&driver, shared.clock.now());
         let now = Instant::now().into_std();
         // After a pause, handshakes may wait in their sockets.
-        if !driver.pulse.has_just_stood_still(shared.clock.time()) {
+        if driver.pulse.has_just_stood_still(shared.clock.time()) && spared < SPARING_ROUNDS {
+            spared += 1;
+        } else {
+            spared = 0;
             let expired = shared.newcomers.enforce(now, Client::lacks_session);
             shared.metrics.sessionless_connections_expired.add(expired);
         }
