@@ -410,7 +410,8 @@ impl Arena {
         len
     }
 
-    fn path_len(&self, mut id: u32) -> usize {
+    /// The length of a znode's path; 0 for the root.
+    pub(crate) fn path_len(&self, mut id: u32) -> usize {
         let mut len = 0;
         while id != ROOT {
             let node = self.node(id);

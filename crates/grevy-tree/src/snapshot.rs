@@ -10,6 +10,8 @@
 //! This module writes a snapshot's body: sessions, access control lists, znodes. The file around it
 //! is written elsewhere.
 
+mod lineage;
+
 use crate::acl_table::{self, AclTable};
 use crate::arena::{Arena, NO_PARENT};
 use crate::tree::Tree;
@@ -20,6 +22,7 @@ use core::iter::repeat_with;
 use core::sync::atomic::Ordering::Relaxed;
 use core::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize};
 use grevy_proto::{Encode, Zxid};
+use lineage::Lineage;
 
 /// Bytes after which a slice ends, however few znodes it has. The tree is locked during a slice.
 const FULL: usize = 128 << 10;
@@ -80,12 +83,9 @@ impl Tree {
         if progress.write_head(full, &mut self.acls, out) {
             return true;
         }
-        if let Some(slice) = progress.backlog.pop_front() {
-            progress.backlog_len -= slice.len();
-            out.extend_from_slice(&slice);
-            return true;
-        }
-        if progress.advance(max_znodes.max(1), full, &self.arena, out) {
+        if progress.write_backlog(full, out)
+            || progress.advance(max_znodes.max(1), full, &self.arena, out)
+        {
             return true;
         }
         // The end mark, in place of a path.
@@ -110,8 +110,7 @@ impl Tree {
         let Some(progress) = self.snapshot.as_mut().filter(|it| it.head.is_none()) else {
             return VecDeque::new();
         };
-        progress.backlog_len = 0;
-        core::mem::take(&mut progress.backlog)
+        core::iter::from_fn(|| progress.take_slice()).collect()
     }
 
     /// Whether a snapshot is in progress.
@@ -149,8 +148,8 @@ pub(crate) struct Progress {
     end: u32,
     /// Ids below this are done.
     cursor: AtomicU32,
-    /// Whole slices of znodes that have changed, oldest first.
-    backlog: VecDeque<Vec<u8>>,
+    /// Znodes that have changed, oldest first.
+    backlog: VecDeque<Saved>,
     /// Bytes in `backlog`.
     backlog_len: usize,
     /// Encoded znodes for the slice behind these.
@@ -159,6 +158,12 @@ pub(crate) struct Progress {
     taken: AtomicUsize,
     /// Ancestors to write; empty between uses.
     line: Vec<u32>,
+}
+
+/// A part of the backlog.
+enum Saved {
+    Slice(Vec<u8>),
+    Lineage(Lineage),
 }
 
 impl Progress {
@@ -172,14 +177,58 @@ impl Progress {
         let mut buffer = core::mem::take(&mut self.buffer);
         let mut line = core::mem::take(&mut self.line);
         buffer.drain(..core::mem::take(self.taken.get_mut()));
-        self.write(id, arena, &mut line, &mut buffer);
-        if buffer.len() >= FULL {
-            self.backlog_len += buffer.len();
-            // A copy has no spare room.
-            self.backlog.push_back(buffer.clone());
-            buffer.clear();
+        self.find_unwritten(id, arena, &mut line);
+        if line.len() > 1 && line.len().saturating_mul(arena.path_len(id)) > FULL {
+            self.save_slice(&mut buffer);
+            let lineage = Lineage::of(&line, arena);
+            self.backlog_len += lineage.bytes();
+            self.backlog.push_back(Saved::Lineage(lineage));
+            line.drain(..).for_each(|id| self.mark(id));
+        }
+        while let Some(id) = line.pop() {
+            self.write(id, arena, &mut buffer);
+            if buffer.len() >= FULL {
+                self.save_slice(&mut buffer);
+            }
         }
         (self.buffer, self.line) = (buffer, line);
+    }
+
+    /// Moves the content of `buffer` to the backlog.
+    fn save_slice(&mut self, buffer: &mut Vec<u8>) {
+        if !buffer.is_empty() {
+            self.backlog_len += buffer.len();
+            // A copy has no spare room.
+            self.backlog.push_back(Saved::Slice(buffer.clone()));
+            buffer.clear();
+        }
+    }
+
+    /// Takes the first part of the backlog, if that is a slice.
+    fn take_slice(&mut self) -> Option<Vec<u8>> {
+        let Saved::Slice(slice) = self.backlog.front_mut()? else {
+            return None;
+        };
+        let slice = core::mem::take(slice);
+        self.backlog.pop_front();
+        self.backlog_len -= slice.len();
+        Some(slice)
+    }
+
+    /// Writes the next slice from the backlog. Returns whether there was one.
+    fn write_backlog(&mut self, full: usize, out: &mut Vec<u8>) -> bool {
+        if let Some(slice) = self.take_slice() {
+            out.extend_from_slice(&slice);
+            return true;
+        }
+        let Some(Saved::Lineage(lineage)) = self.backlog.front_mut() else {
+            return false;
+        };
+        if !lineage.write(full, out) {
+            self.backlog_len -= lineage.bytes();
+            self.backlog.pop_front();
+        }
+        true
     }
 
     /// The znodes that were written ahead, and are in no slice yet.
@@ -215,33 +264,40 @@ impl Progress {
         let (mut count, mut line) = (0, Vec::new());
         let mut id = self.cursor.load(Relaxed);
         let end = self.end.min(id.saturating_add(MOST_PLACES));
-        while count < max && (count == 0 || out.len() < full) && id < end {
+        let has_room = |count, out: &Vec<u8>| count == 0 || out.len() < full;
+        while count < max && has_room(count, out) && id < end {
             if self.word(id).load(Relaxed) == u64::MAX {
                 id = (id / 64 + 1) * 64;
                 continue;
             }
             if arena.contains(id) {
-                count += self.write(id, arena, &mut line, out);
+                self.find_unwritten(id, arena, &mut line);
             }
-            id += 1;
+            while has_room(count, out)
+                && let Some(next) = line.pop()
+            {
+                self.write(next, arena, out);
+                count += 1;
+            }
+            // The next slice goes on with the ancestors that have had no room.
+            id += u32::from(line.is_empty());
         }
         self.cursor.store(id, Relaxed);
         id < self.end
     }
 
-    /// Writes a znode behind its missing ancestors, and returns the number of all. `line` is empty before and after.
-    fn write(&self, id: u32, arena: &Arena, line: &mut Vec<u32>, out: &mut Vec<u8>) -> usize {
+    /// Adds a znode and then its ancestors to `line`, as far as they are not written.
+    fn find_unwritten(&self, id: u32, arena: &Arena, line: &mut Vec<u32>) {
         let mut at = id;
         while at != NO_PARENT && !self.is_written(at) {
             line.push(at);
             at = arena.node(at).parent;
         }
-        let count = line.len();
-        while let Some(id) = line.pop() {
-            write_znode(id, arena, out);
-            self.mark(id);
-        }
-        count
+    }
+
+    fn write(&self, id: u32, arena: &Arena, out: &mut Vec<u8>) {
+        write_znode(id, arena, out);
+        self.mark(id);
     }
 
     /// The word of `written` that has a znode's bit.
@@ -267,6 +323,11 @@ fn write_znode(id: u32, arena: &Arena, out: &mut Vec<u8>) {
     0i32.encode(out);
     let len = arena.write_path(id, out) as i32;
     out[start..start + 4].copy_from_slice(&len.to_be_bytes());
+    write_state(id, arena, out);
+}
+
+/// Writes all that follows a znode's path.
+fn write_state(id: u32, arena: &Arena, out: &mut Vec<u8>) {
     arena.data(id).encode(out);
     let node = arena.node(id);
     acl_table::id(node.acl).0.encode(out);
@@ -445,6 +506,65 @@ mod tests {
             if !more {
                 break;
             }
+        }
+        assert!(slices.iter().all(|slice| slice.len() < 2 * FULL));
+        let mut loader = Loader::new(tree.config().clone(), Zxid(0));
+        loader.feed(&slices.concat()).unwrap();
+        assert_eq!(loader.finish().unwrap().digest(), info.digest);
+    }
+
+    /// Returns a tree with a hundred levels below a long name, and the deepest znode. Children have lower ids than their parents.
+    fn deep_tree() -> (Tree, u32) {
+        let (mut tree, stat) = (tree(), StatPersisted::default());
+        let paths: Vec<_> = (0..100).map(|n| format!("/{n}")).collect();
+        let insert = |path: &alloc::string::String| tree.insert(ROOT, path, None, OPEN, &stat);
+        for (id, path) in paths
+            .iter()
+            .map(insert)
+            .collect::<Vec<_>>()
+            .into_iter()
+            .zip(&paths)
+        {
+            tree.remove(id, path);
+        }
+        let (mut id, mut path) = (ROOT, format!("/{}", "p".repeat(FULL / 4)));
+        for level in 0..100 {
+            id = tree.insert(id, &path, Some(&[level]), OPEN, &stat);
+            path += "/a";
+        }
+        (tree, id)
+    }
+
+    #[test]
+    fn many_ancestors_with_long_paths_are_written_in_short_slices() {
+        let (mut tree, _) = deep_tree();
+        let (loaded, longest) = copy(&mut tree, |_| {});
+        assert!(longest < 2 * FULL, "{longest}");
+        assert_eq!(loaded.digest(), tree.digest());
+    }
+
+    #[test]
+    fn the_long_paths_above_a_changed_znode_are_kept_once() {
+        let (mut tree, deepest) = deep_tree();
+        let info = tree.start_snapshot();
+        tree.set_config(b"new", Zxid(1), 1);
+        let mut id = deepest;
+        while id != ROOT {
+            let (path, parent) = (
+                crate::Znode::new(&tree, id).path(),
+                tree.arena.node(id).parent,
+            );
+            tree.preserve(id);
+            tree.remove(id, &path);
+            id = parent;
+        }
+        assert!(tree.snapshot_ahead_len() < FULL);
+        let (mut slices, mut more) = (Vec::new(), true);
+        while more {
+            slices.extend(tree.take_snapshot_backlog());
+            let mut slice = Vec::new();
+            more = tree.snapshot_znodes(1, &mut slice) || tree.snapshot_slice(1, &mut slice);
+            slices.push(slice);
         }
         assert!(slices.iter().all(|slice| slice.len() < 2 * FULL));
         let mut loader = Loader::new(tree.config().clone(), Zxid(0));
