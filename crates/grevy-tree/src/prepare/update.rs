@@ -10,6 +10,8 @@ use grevy_proto::txn::{CheckTxn, SetAclTxn, SetDataTxn, Txn};
 use grevy_proto::{Acl, ErrorCode, StatPersisted};
 
 const CONFIG: &str = "/zookeeper/config";
+/// Bytes of members from which on the permission is checked first, because reading them takes long. ZooKeeper checks it last.
+const MANY_MEMBERS: usize = 16 << 10;
 
 impl Preparer<'_> {
     pub(super) fn set_data<'r>(&mut self, request: &SetData<'r>) -> Result<Txn<'r>, ErrorCode> {
@@ -43,12 +45,17 @@ impl Preparer<'_> {
         self.context.session_state?;
         let reconfigure = self.context.reconfigure;
         let reconfigure = reconfigure.ok_or(ErrorCode::Unimplemented)?;
+        let at = self.at(CONFIG);
+        let texts = [&request.joining, &request.leaving, &request.members];
+        let texts = texts.into_iter().filter_map(|text| text.0.as_deref());
+        if texts.map(str::len).sum::<usize>() >= MANY_MEMBERS {
+            self.permit(&self.find(at)?, perms::WRITE)?;
+        }
         let data = reconfigure(request)?;
         // The data lists all members, so it may be longer than the request.
         if data.len() > self.context.config.request_bytes {
             return Err(ErrorCode::BadArguments);
         }
-        let at = self.at(CONFIG);
         let znode = self.find(at)?;
         self.permit(&znode, perms::WRITE)?;
         let (digest, znode) = (znode.digest(), znode.edit(CONFIG));

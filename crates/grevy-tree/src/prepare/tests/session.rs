@@ -307,6 +307,36 @@ fn reconfigurations() {
     }
 }
 
+#[test]
+fn a_long_list_of_members_is_not_read_for_a_client_that_may_not_change_them() {
+    let record = Reconfig {
+        joining: request::Nullable(None),
+        leaving: request::Nullable(Some("9,".repeat(100_000).into())),
+        members: request::Nullable(None),
+        config_id: -1,
+    };
+    let mut leader = Leader::new();
+    leader.config.reconfig = true;
+    let context = Context {
+        config: &leader.config,
+        session: SessionId(1),
+        cxid: Xid(1),
+        zxid: leader.zxid.next(),
+        time: TIME,
+        ids: &[],
+        session_state: Ok(()),
+        ephemeral_state: Ok(()),
+        reconfigure: Some(&|_| Err(ErrorCode::NewConfigNoQuorum)),
+    };
+    let request = WriteRequest {
+        op: OpCode::Reconfig,
+        record: &record.to_bytes(),
+    };
+    let prepared = leader.pending.prepare(&leader.tree, &request, &context);
+    let prepared = prepared.expect("the record is whole");
+    assert_eq!(describe(&prepared.txn), "error NoAuth");
+}
+
 /// Has a znode become ephemeral only in the last part of a multi. Its session must still own it
 /// after its record is replaced.
 #[test]
