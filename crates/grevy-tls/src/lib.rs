@@ -6,6 +6,7 @@ mod error;
 mod files;
 mod hosts;
 mod identity;
+mod issuers;
 mod objection;
 mod revocation;
 mod settings;

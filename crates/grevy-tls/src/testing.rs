@@ -63,6 +63,12 @@ impl Authority {
         Self(CertifiedIssuer::self_signed(params(name, Kind::Authority), key).unwrap())
     }
 
+    /// Creates an authority whose certificate this one signs.
+    pub fn delegate(&self, name: &str) -> Self {
+        let key = KeyPair::generate().unwrap();
+        Self(CertifiedIssuer::signed_by(params(name, Kind::Authority), key, &self.0).unwrap())
+    }
+
     /// Its certificate.
     pub fn certificate(&self) -> CertificateDer<'static> {
         self.0.der().clone()

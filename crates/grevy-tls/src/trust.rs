@@ -7,7 +7,7 @@
 
 use crate::der::{self, BIT_STRING, SEQUENCE};
 use crate::revocation::Revocation;
-use crate::{Certificate, Problem};
+use crate::{Certificate, Problem, issuers};
 use rustls::CertificateError;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer, TrustAnchor, UnixTime};
@@ -130,7 +130,7 @@ impl Trust {
         if self.certificates.contains(leaf) {
             return Ok(());
         }
-        match self.verify_path(leaf, others, now, purpose) {
+        match self.verify_path(leaf, &issuers::among(leaf, others), now, purpose) {
             Ok(()) => Ok(()),
             Err(webpki::Error::UnsupportedCertVersion | webpki::Error::CaUsedAsEndEntity) => {
                 self.verify_unusual(leaf, now, purpose)
