@@ -138,6 +138,8 @@ struct Tickets {
     services: BTreeMap<Principal, Arc<Credential>>,
     /// Services whose tickets are fetched even if none is left, in the order of their last requests.
     wanted: VecDeque<Principal>,
+    /// Services that have refused their present tickets.
+    doubted: BTreeSet<Principal>,
 }
 
 impl Tickets {
@@ -203,12 +205,18 @@ impl Keeper {
         lock(&self.tickets).services.remove(service);
     }
 
+    /// Like [`forget`](Self::forget), but keeps the ticket until a KDC has given a new one. The service may have had another reason.
+    pub fn replace(self: &Arc<Self>, service: &Principal) {
+        lock(&self.tickets).doubted.insert(service.clone());
+        self.renew(service);
+    }
+
     /// Makes [`refresh`](Self::refresh) fetch a ticket for a service. Returns at once.
     pub fn want(&self, service: &Principal) {
         lock(&self.tickets).want(service);
     }
 
-    /// Renews all tickets of which less than a fifth of their time is left. Fetches missing ones that
+    /// Renews all tickets that were refused, or of which less than a fifth of their time is left. Fetches missing ones that
     /// were asked for before, unless the KDC does not know their service. Blocks while KDCs are asked.
     ///
     /// # Errors
@@ -223,7 +231,8 @@ impl Keeper {
         };
         let mut outcome = Ok(());
         for service in services {
-            if self.known(&service).is_none_or(|ticket| is_old(&ticket)) {
+            let is_doubted = lock(&self.tickets).doubted.contains(&service);
+            if is_doubted || self.known(&service).is_none_or(|ticket| is_old(&ticket)) {
                 let mut network = Network::new(&self.conf);
                 // Further logins with a wrong secret could lock the account.
                 let first = self.first_ticket(&mut network)?;
@@ -280,6 +289,7 @@ impl Keeper {
         }
         let ticket = Arc::new(ticket?);
         tickets.services.insert(service.clone(), ticket.clone());
+        tickets.doubted.remove(service);
         Ok(ticket)
     }
 

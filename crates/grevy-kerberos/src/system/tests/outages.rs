@@ -114,6 +114,19 @@ fn a_ticket_that_expired_in_an_outage_is_fetched_afterwards() {
 }
 
 #[test]
+fn a_refused_ticket_stays_in_an_outage_and_is_replaced_afterwards() {
+    let mock = Mock::start(3);
+    let (keeper, service) = (mock.keeper(), service("zk"));
+    let refused = keeper.ticket(&service).unwrap();
+    let is_kept = || Arc::ptr_eq(&keeper.known(&service).unwrap(), &refused);
+    keeper.replace(&service);
+    assert!(keeper.refresh().is_err() && is_kept());
+    mock.allow(usize::MAX);
+    keeper.refresh().unwrap();
+    assert!(!is_kept());
+}
+
+#[test]
 fn a_ticket_whose_first_request_failed_is_fetched_later() {
     let mock = Mock::start(0);
     let keeper = mock.keeper();

@@ -63,8 +63,8 @@ pub async fn log_in(
         let (status, answer) = answer.ok_or_else(if has_answered { ended } else { closed })?;
         has_answered = true;
         if status == FAILED {
-            // The other server may have new keys.
-            tickets.forget(&service);
+            // The other server may have new keys. If not, this ticket may be the only one until a KDC answers again.
+            tickets.replace(&service);
             let client = &ticket.client;
             return Err(insecure(format!(
                 "that server refuses the Kerberos ticket of {client} for {service}; its log says why"

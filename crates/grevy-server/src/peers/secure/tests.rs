@@ -440,6 +440,14 @@ async fn a_timeout_with_a_ticket_at_hand_does_not_blame_the_kdc() {
 }
 
 #[tokio::test]
+async fn a_refused_ticket_stays_at_hand_in_case_the_kdc_is_away() {
+    let realm = Realm::new();
+    let (newcomer, member) = (realm.server("learner/stranger"), realm.server("learner/b"));
+    refusal(connect(&newcomer, &member).await.0);
+    assert_eq!(newcomer.timed_out("a").kind(), io::ErrorKind::TimedOut);
+}
+
+#[tokio::test]
 async fn only_servers_of_the_ensemble_are_accepted_with_tickets() {
     let realm = Realm::new();
     let member = realm.server("learner/b");
