@@ -6,6 +6,10 @@ use grevy_proto::{DecodeError, ErrorCode, OpCode};
 use std::fmt;
 use std::sync::Arc;
 
+/// Bytes of a value from which on a lost write is given up, each with the number of attempts. Only the first length is near
+/// the usual limit of servers. Each attempt beyond a limit costs all users of the client their connection.
+const LONG_VALUES: [(usize, u32); 2] = [(1_000_000, 3), (64 << 10, 20)];
+
 /// Reason why an operation has no result.
 ///
 /// Three kinds of errors need different reactions:
@@ -100,6 +104,14 @@ pub enum Error {
         /// Problem with the answer.
         reason: DecodeError,
     },
+    /// Each attempt to write a long value has ended the connection. Servers do this to requests beyond
+    /// their `jute.maxbuffer`. Nothing was changed.
+    TooLong {
+        /// Operation that failed.
+        operation: Operation,
+        /// Length of the value.
+        bytes: usize,
+    },
 }
 
 /// An operation: the kind of request, and the path of its znode.
@@ -157,6 +169,32 @@ impl Error {
     /// Whether nothing was changed, so that the same operation may be tried again.
     pub fn is_safe_to_retry(&self) -> bool {
         matches!(self, Self::ConnectionLoss { .. }) || self.is(ErrorCode::ThrottledOp)
+    }
+
+    /// Decides whether to repeat a write of so many `bytes`. All its `attempts` were lost, the last one with
+    /// this error, and none has taken effect.
+    ///
+    /// # Errors
+    ///
+    /// [`TooLong`](Self::TooLong) after three attempts with 1 MB or more, or twenty with 64 KiB.
+    ///
+    /// ```
+    /// use grevy_client::{Error, OpCode, Operation};
+    ///
+    /// let operation = Operation::new(OpCode::SetData, "/a");
+    /// let lost = Error::OutcomeUnknown { operation, reason: "the connection ended".into() };
+    /// assert!(lost.may_repeat_write(100_000, 3).is_ok());
+    /// assert!(matches!(lost.may_repeat_write(2 << 20, 3), Err(Error::TooLong { .. })));
+    /// ```
+    pub fn may_repeat_write(&self, bytes: usize, attempts: u32) -> Result<(), Self> {
+        let is_reached = |(len, most): (usize, u32)| bytes >= len && attempts >= most;
+        match self {
+            Self::OutcomeUnknown { operation, .. } if LONG_VALUES.into_iter().any(is_reached) => {
+                let operation = operation.clone();
+                Err(Self::TooLong { operation, bytes })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Returns the error of an operation on a session that is over.
@@ -239,6 +277,11 @@ impl fmt::Display for Error {
                     "{operation}: the server's answer cannot be read: {reason}"
                 )
             }
+            Self::TooLong { operation, bytes } => write!(
+                f,
+                "{operation}: each attempt to write {bytes} bytes ended the connection, nothing was changed; \
+                 write less, or check jute.maxbuffer at the servers"
+            ),
         }
     }
 }

@@ -264,14 +264,17 @@ enum Mark {
 
 impl Creation {
     async fn run(&mut self, mut pauses: Pauses) -> Result<Unclaimed, Error> {
+        let mut lost = 0_u32;
         loop {
             let error = match self.create().await {
                 Err(error @ Error::OutcomeUnknown { .. }) => {
-                    match self.look(&error, &mut pauses).await? {
-                        Some(created) => return Ok(created),
-                        // The znode was not created, and no longer can be.
-                        None => continue,
+                    if let Some(created) = self.look(&error, &mut pauses).await? {
+                        return Ok(created);
                     }
+                    // The znode was not created, and no longer can be.
+                    lost = lost.saturating_add(1);
+                    error.may_repeat_write(self.data.len(), lost)?;
+                    continue;
                 }
                 Err(error) if error.is_safe_to_retry() => error,
                 result => return result,

@@ -175,7 +175,7 @@ impl Membership {
 
     async fn set_once(&self, data: &[u8]) -> Result<(), Error> {
         let path = self.hold.path();
-        let mut version = self.version().await?;
+        let (mut version, mut lost) = (self.version().await?, 0_u32);
         loop {
             let set = || self.client.set_data(path, data, Some(version));
             let unknown = match patient(&self.client, set).await {
@@ -192,6 +192,8 @@ impl Membership {
                 let (now, _) = patient(&self.client, || self.client.get_data(path)).await?;
                 return if now == data { Ok(()) } else { Err(unknown) };
             }
+            lost = lost.saturating_add(1);
+            unknown.may_repeat_write(data.len(), lost)?;
         }
     }
 

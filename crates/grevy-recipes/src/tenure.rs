@@ -169,14 +169,14 @@ impl Tenure<'_> {
         let hold = self.hold;
         let mut lost = pin!(hold.lost());
         let mut has_changed = false;
+        let ask_at = async |at| {
+            sleep_until(at).await;
+            (Instant::now(), hold.ask().await)
+        };
+        let mut answer = pin!(ask_at(self.next_question));
         loop {
-            let next_question = self.next_question;
-            let answer = async {
-                sleep_until(next_question).await;
-                hold.ask().await
-            };
             let due = self.until.checked_sub(self.notice()).unwrap_or(self.until);
-            let asked = next_question.max(Instant::now());
+            let asked = self.next_question.max(Instant::now());
             let halfway = asked + due.saturating_duration_since(asked) / 2;
             let may_change =
                 self.changes_servers && (!has_changed || halfway + LEAST_ATTEMPT <= due);
@@ -187,22 +187,30 @@ impl Tenure<'_> {
                     until: self.until,
                 },
                 doubt = &mut lost => return Ending { doubt, until: Instant::now() },
-                answer = answer => match answer {
-                    Ok(Some(until)) => {
-                        self.until = self.until.max(until);
-                        has_changed = false;
-                        self.next_question = Instant::now() + interval(hold);
-                    }
-                    // A lost hold shows in `lost`, too. In all other cases, the servers are asked
-                    // again.
-                    Ok(None) | Err(_) => self.next_question = Instant::now() + PAUSE,
-                },
+                (asked, outcome) = &mut answer => {
+                    self.next_question = match outcome {
+                        Ok(Some(until)) => {
+                            self.until = self.until.max(until);
+                            has_changed = false;
+                            asked + interval(hold)
+                        }
+                        // A lost hold shows in `lost`, too. In all other cases, the servers are asked
+                        // again.
+                        Ok(None) | Err(_) => Instant::now() + PAUSE,
+                    };
+                    answer.set(ask_at(self.next_question));
+                }
                 () = sleep_until(halfway), if may_change => {
+                    let is_connected = hold.client.state().is_connected();
                     // A server that has just accepted the session is alive, and has a leader.
-                    if !has_changed || !hold.client.state().is_connected() {
+                    if !has_changed || !is_connected {
                         hold.client.change_server();
                     }
                     has_changed = true;
+                    // A question under way may soon have its answer. For one that is not sent yet, a later one gains more time.
+                    if !is_connected {
+                        answer.set(ask_at(Instant::now()));
+                    }
                 }
             }
         }

@@ -31,7 +31,7 @@ use crate::patience::patient;
 use grevy_client::{AddWatchMode, Client, Error, ErrorCode, Notice, Stat, Watch, Zxid};
 use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 
-/// Largest number of changed znodes that are read together.
+/// Largest number of znodes that are read together.
 const READ_AHEAD: usize = 256;
 
 /// A copy of a subtree, which the caller keeps up to date with [`next`](Self::next). A
@@ -336,38 +336,37 @@ impl TreeCache {
     /// Reads all znodes. Also returns the paths of those that may not be read.
     async fn read_all(&self) -> Result<(BTreeMap<String, NodeData>, BTreeSet<String>), Error> {
         let (mut all, mut unreadable) = (BTreeMap::new(), BTreeSet::new());
-        let mut level = vec![self.root.clone()];
-        while !level.is_empty() {
-            // Requests the whole level at once.
-            let reads: Vec<_> = level
-                .into_iter()
-                .map(|path| {
-                    let data = self.client.get_data(&path);
-                    let children = self.client.get_children(&path);
-                    (path, data, children)
-                })
-                .collect();
-            level = Vec::new();
-            for (path, data, children) in reads {
-                let read = self.read(&path, data.await).await?;
-                let names = match children.await {
-                    Err(error) if error.is_safe_to_retry() => {
-                        patient(&self.client, || self.client.get_children(&path)).await
-                    }
-                    children => children,
-                };
-                let (names, is_listed) = match names {
-                    Ok((names, _)) => (names, true),
-                    Err(error) if error.is(ErrorCode::NoNode) => (Vec::new(), true),
-                    Err(error) if error.is(ErrorCode::NoAuth) => (Vec::new(), false),
-                    Err(error) => return Err(error),
-                };
-                level.extend(names.iter().map(|name| child(&path, name)));
-                if !is_listed || matches!(read, Read::Unreadable) {
-                    unreadable.insert(path.clone());
-                }
-                all.extend(read.node().map(|node| (path, node)));
+        let (mut paths, mut reads) = (VecDeque::from([self.root.clone()]), VecDeque::new());
+        loop {
+            // Other users of the client wait behind these requests.
+            while reads.len() < READ_AHEAD
+                && let Some(path) = paths.pop_front()
+            {
+                let data = self.client.get_data(&path);
+                let children = self.client.get_children(&path);
+                reads.push_back((path, data, children));
             }
+            let Some((path, data, children)) = reads.pop_front() else {
+                break;
+            };
+            let read = self.read(&path, data.await).await?;
+            let names = match children.await {
+                Err(error) if error.is_safe_to_retry() => {
+                    patient(&self.client, || self.client.get_children(&path)).await
+                }
+                children => children,
+            };
+            let (names, is_listed) = match names {
+                Ok((names, _)) => (names, true),
+                Err(error) if error.is(ErrorCode::NoNode) => (Vec::new(), true),
+                Err(error) if error.is(ErrorCode::NoAuth) => (Vec::new(), false),
+                Err(error) => return Err(error),
+            };
+            paths.extend(names.iter().map(|name| child(&path, name)));
+            if !is_listed || matches!(read, Read::Unreadable) {
+                unreadable.insert(path.clone());
+            }
+            all.extend(read.node().map(|node| (path, node)));
         }
         Ok((all, unreadable))
     }

@@ -168,6 +168,7 @@ pub struct Serving {
     /// The last time at which something else than whole events came.
     pub last_answer: Time,
     pub last_sent: Time,
+    pub last_ping: Time,
     /// On a read-only server: time of the next search for another one, and the pause after that.
     pub probe: Option<(Time, Duration)>,
 }
@@ -343,12 +344,12 @@ impl<T> Session<T> {
         }
     }
 
-    /// Sends a ping if the server has not heard from the session for a while.
+    /// Sends a ping if the session has sent nothing for a while, or has got no answer.
     pub(crate) fn ping_if_due(&mut self, now: Time) {
         if let Phase::Serving(serving) = &mut self.phase
-            && now >= serving.last_sent + ping_interval(self.timeout)
+            && now >= serving.ping_at(self.timeout)
         {
-            serving.last_sent = now;
+            (serving.last_sent, serving.last_ping) = (now, now);
             write(&mut self.output, Xid::PING, OpCode::Ping, |_| ());
         }
     }
@@ -361,7 +362,7 @@ impl<T> Session<T> {
             Phase::Opening { deadline, .. } => Some(*deadline),
             Phase::Serving(serving) => {
                 let dead = serving.dead_at(self.timeout);
-                let ping = serving.last_sent + ping_interval(self.timeout);
+                let ping = serving.ping_at(self.timeout);
                 let probe = serving.probe.map_or(dead, |(at, _)| at);
                 Some(dead.min(ping).min(probe))
             }
@@ -530,8 +531,15 @@ impl Serving {
             last_heard: now,
             last_answer: now,
             last_sent: now,
+            last_ping: now,
             probe: is_read_only.then(|| (now + PROBE_PAUSE.0, PROBE_PAUSE.0)),
         }
+    }
+
+    /// Returns when the next ping is due. Further requests do not put it off while no answer comes,
+    /// because a server that holds requests back still answers pings.
+    fn ping_at(&self, timeout: Duration) -> Time {
+        self.last_sent.min(self.last_answer.max(self.last_ping)) + ping_interval(timeout)
     }
 
     /// Returns when the connection counts as dead. The last third of the timeout after an answer is for finding another server.

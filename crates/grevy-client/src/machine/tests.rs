@@ -409,6 +409,22 @@ fn silence_is_answered_with_pings_and_then_with_another_server() {
 }
 
 #[test]
+fn a_session_that_keeps_sending_pings_while_it_gets_no_answer() {
+    let mut driver = Driver::connected();
+    for second in 1..20 {
+        driver.now = Time(second * 1_000_000);
+        driver.request(OpCode::Exists, 1);
+        driver.session.handle_timeout(driver.now);
+        let has_pinged = driver.sent_ops().contains(&(-2, OpCode::Ping));
+        assert_eq!(has_pinged, second % 2 == 0, "after {second} s");
+        if has_pinged {
+            driver.reply(Xid::PING.0, 0, 0);
+        }
+    }
+    assert_eq!(driver.actions(), []);
+}
+
+#[test]
 fn a_read_only_server_serves_until_a_better_one_is_found() {
     let mut driver = Driver::new(&["a", "b"], |options| options.can_be_read_only = true);
     let actions = driver.connect(true);

@@ -200,3 +200,27 @@ async fn changed_znodes_are_read_together_and_reported_in_order() {
     }
     assert!(tree.is_settled());
 }
+
+#[tokio::test]
+async fn other_users_of_the_client_pass_a_cache_that_reads_many_znodes() {
+    let server = TestServer::new("tree-shared");
+    let client = server.client().await;
+    let mut all = Transaction::new();
+    for number in 0..3000 {
+        all.create(&format!("/{number}"), b"", &CreateOptions::persistent());
+    }
+    client.multi(all).await.unwrap();
+    let mut most_ahead = 0;
+    let other = async {
+        loop {
+            let before = client.metrics().requests;
+            client.exists("/").await.unwrap();
+            most_ahead = most_ahead.max(client.metrics().requests - before);
+        }
+    };
+    tokio::select! {
+        tree = TreeCache::start(&client, "/") => assert!(tree.unwrap().get("/2999").is_some()),
+        _ = other => {}
+    }
+    assert!(most_ahead < 2000, "{most_ahead}");
+}

@@ -325,3 +325,19 @@ async fn a_tenure_leaves_a_silent_server_before_its_notice_begins() {
     // Only the other relay can tell of the deletion.
     assert_eq!(tenure.ending().await.doubt, Doubt::Deleted);
 }
+
+#[tokio::test]
+async fn a_tenure_that_keeps_its_server_waits_for_the_answer_to_its_first_question() {
+    let server = TestServer::new("tenure-waits");
+    let relay = Relay::to(&server).await;
+    let connector = relay.connector().session_timeout(Duration::from_secs(4));
+    let client = connector.connect().await.unwrap();
+    let held = Lock::new(&client, "/l").acquire().await.unwrap();
+    let tenure = held.tenure(Duration::from_secs(1)).await.unwrap().unwrap();
+    relay.set(Network::Frozen);
+    let before = client.metrics().requests;
+    let ending = tenure.changing_servers().ending().await;
+    assert_eq!(ending.doubt, Doubt::Disconnected);
+    // One request sets a watch. A question consists of a sync and a read.
+    assert!(client.metrics().requests - before <= 3);
+}

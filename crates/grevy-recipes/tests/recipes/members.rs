@@ -4,6 +4,7 @@ use crate::victim::{Fate, Victim};
 use grevy_client::OpCode;
 use grevy_recipes::{Change, Discovery, Group, Instance};
 use grevy_testing::{Relay, TestServer};
+use std::time::Duration;
 
 #[tokio::test]
 async fn members_are_known_while_their_sessions_last() {
@@ -138,4 +139,22 @@ async fn a_dropped_membership_ends_before_the_next_request_also_after_new_data()
     membership.set_data(b"busy").await.unwrap();
     drop(membership);
     assert!(group.members().await.unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn data_that_no_server_takes_is_given_up_and_the_session_goes_on() {
+    let server = TestServer::new("group-too-long");
+    let client = server.client().await;
+    let (group, long) = (Group::new(&client, "/group"), vec![0; 2 << 20]);
+    let member = group.join("a", b"1").await.unwrap();
+    let attempts = async {
+        let joined = group.join("b", &long).await.map(drop);
+        [joined, member.set_data(&long).await]
+    };
+    let results = tokio::time::timeout(Duration::from_secs(60), attempts).await;
+    for result in results.expect("both attempts end") {
+        let text = result.unwrap_err().to_string();
+        assert!(text.contains("jute.maxbuffer"), "{text}");
+    }
+    assert_eq!(group.members().await.unwrap()["a"], b"1");
 }
