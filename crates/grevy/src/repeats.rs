@@ -16,14 +16,16 @@ use tracing_subscriber::layer::{Context, Layer};
 const LINES: u64 = 20;
 const FURTHER_LINES: u64 = 3;
 /// Words behind which a number makes another kind of line.
-const NAMING: [&str; 2] = ["server", "epoch"];
+const NAMING: [&str; 3] = ["server", "observer", "epoch"];
 const PERIOD: Duration = Duration::from_secs(60);
-/// Most kinds of lines that are counted. Lines of further kinds are written.
+/// Most kinds of lines that are counted. A further kind replaces one that has hardly come; without such a one, its lines are written.
 const MOST_KINDS: usize = 256;
 /// Longer lines are written, and not kept, in bytes.
 const LONGEST: usize = 4096;
 /// The module of the audit log, in which each line counts.
 pub const AUDIT: &str = "grevy_server::audit";
+/// The module that tells of refused clients. It folds its lines itself, by their addresses.
+const REFUSALS: &str = "grevy_server::clients::refusals";
 
 fn counts() -> MutexGuard<'static, Counts> {
     static COUNTS: Mutex<Counts> = Mutex::new(Counts(BTreeMap::new()));
@@ -36,7 +38,7 @@ pub struct Repeats;
 impl<S: Subscriber> Layer<S> for Repeats {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
         let (level, target) = (*event.metadata().level(), event.metadata().target());
-        if level > Level::INFO || target == AUDIT || target == module_path!() {
+        if level > Level::INFO || [AUDIT, REFUSALS, module_path!()].contains(&target) {
             return true;
         }
         let mut fields = Vec::new();
@@ -86,7 +88,7 @@ impl Counts {
     /// Counts a line. Returns whether it is to be written.
     fn is_news(&mut self, level: Level, text: String, now: Instant) -> bool {
         let key = (level, kind(&text));
-        if self.0.len() >= MOST_KINDS && !self.0.contains_key(&key) {
+        if self.0.len() >= MOST_KINDS && !self.0.contains_key(&key) && !self.forget_rare() {
             return true;
         }
         let count = self.0.entry(key).or_insert_with(|| Count {
@@ -101,6 +103,12 @@ impl Counts {
             false => (count.more, count.last) = (count.more + 1, text),
         }
         is_news
+    }
+
+    /// Forgets the kinds that have come only once, such as lines about single files. Returns whether there were any.
+    fn forget_rare(&mut self) -> bool {
+        self.0.retain(|_, count| count.allowed != LINES - 1);
+        self.0.len() < MOST_KINDS
     }
 
     /// Returns the sums for the periods that have lasted so long. Lines that go on are counted for another period.
@@ -125,7 +133,7 @@ impl Counts {
     }
 }
 
-/// Returns the words of a line without those that have digits. Paths, servers and epochs stay: an operator needs to know of each.
+/// Returns the words of a line without those that have digits. Paths, servers, observers and epochs stay: an operator needs to know of each.
 fn kind(text: &str) -> String {
     let mut is_name_next = false;
     let stays = |word: &&str| {
@@ -174,6 +182,7 @@ mod tests {
         };
         assert_eq!(line(1, 1, 1), line(1, 1, 2));
         assert!(line(1, 1, 1) != line(2, 1, 1) && line(1, 1, 1) != line(1, 2, 1));
+        assert_ne!(kind("observer 4 has left"), kind("observer 5 has left"));
     }
 
     #[test]
@@ -190,6 +199,15 @@ mod tests {
             let line = |file| format!("/{folder}/log.{file} is damaged");
             assert_eq!(written(&mut counts, now, line), 100);
         }
-        assert_eq!(counts.0.len(), MOST_KINDS);
+        assert!(counts.0.len() <= MOST_KINDS);
+    }
+
+    #[test]
+    fn lines_about_many_files_leave_room_for_folding_others() {
+        let (mut counts, now) = (Counts(BTreeMap::new()), Instant::now());
+        for file in 0..MOST_KINDS {
+            counts.is_news(Level::INFO, format!("deleted /log.{file}"), now);
+        }
+        assert_eq!(written(&mut counts, now, |port| format!("lost {port}")), 20);
     }
 }

@@ -40,6 +40,11 @@ struct Window {
 impl Complaints {
     /// Writes the line, or counts it as left out.
     pub fn warn(&self, line: impl Display) {
+        self.write(line);
+    }
+
+    /// Like [`Complaints::warn`]. Returns whether the line was written.
+    fn write(&self, line: impl Display) -> bool {
         let (allowed, left_out) = self.count(Instant::now());
         if left_out > 0 {
             warn!("{left_out} more lines like the last ones were left out");
@@ -47,6 +52,7 @@ impl Complaints {
         if allowed {
             warn!("{line}");
         }
+        allowed
     }
 
     /// Logs why a connection to the `port` is closed, unless that was done a short time ago.
@@ -62,12 +68,16 @@ impl Complaints {
     /// Repeats are counted.
     pub fn unusable(&self, machine: IpAddr, what: impl Display, why: impl Display) {
         let why = why.to_string();
-        match self.repeats(machine, &why, Instant::now()) {
-            None => {}
-            Some(0) => self.warn(format_args!("{what}: {why}")),
-            Some(repeats) => self.warn(format_args!(
+        let is_written = match self.repeats(machine, &why, Instant::now()) {
+            None => return,
+            Some(0) => self.write(format_args!("{what}: {why}")),
+            Some(repeats) => self.write(format_args!(
                 "{what}: {why} (happened {repeats} more times since the last such line)"
             )),
+        };
+        // A line that was left out is no reason to leave out the next one.
+        if !is_written {
+            self.refused.lock().remove(&(machine, why));
         }
     }
 
@@ -127,6 +137,14 @@ mod tests {
         assert_eq!(complaints.count(start + WINDOW), (true, 7));
         assert_eq!(complaints.count(start + WINDOW), (true, 0));
         assert_eq!(complaints.count(start + 2 * WINDOW), (true, 0));
+    }
+
+    #[test]
+    fn a_line_that_was_left_out_is_still_news() {
+        let (complaints, machine) = (Complaints::default(), IpAddr::from([10, 0, 0, 1]));
+        (0..LINES).for_each(|_| complaints.warn("noise"));
+        complaints.unusable(machine, "closing", "a");
+        assert_eq!(complaints.repeats(machine, "a", Instant::now()), Some(0));
     }
 
     #[test]

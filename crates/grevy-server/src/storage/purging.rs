@@ -8,11 +8,14 @@ use grevy_proto::Zxid;
 use grevy_storage::DiskError;
 use grevy_storage::purge::{Order, Purged};
 use std::collections::VecDeque;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinError;
 use tracing::{error, info, warn};
 
+/// Most files of one purge that have a log line of their own.
+const MOST_NAMED: usize = 20;
 /// Least time that a file stays after it was last needed, for programs that copy the directory.
 const GRACE: Duration = Duration::from_secs(5);
 /// Slowest speed at which such a program copies, in bytes a second.
@@ -35,9 +38,7 @@ pub async fn run(shared: Arc<Shared>, every: Duration) {
         let purged = apart(&shared, move |shared| purge(shared, until)).await;
         let next = match purged {
             Ok(Ok(purged)) => {
-                for path in purged.removed {
-                    info!("deleted {}: superseded by newer files", path.display());
-                }
+                describe(&purged.removed).for_each(|line| info!("{line}"));
                 if let Some(needed_from) = purged.needed_from {
                     needless.note(needed_from, Instant::now());
                 }
@@ -57,6 +58,17 @@ pub async fn run(shared: Arc<Shared>, every: Duration) {
         // Ends with a new snapshot or when the time is over.
         let _ = tokio::time::timeout(next.min(every), snapshots.changed()).await;
     }
+}
+
+/// Returns the log lines about deleted files. The first purge after years may delete thousands.
+fn describe(removed: &[PathBuf]) -> impl Iterator<Item = String> {
+    let (named, others) = removed.split_at(removed.len().min(MOST_NAMED));
+    let name = |path: &PathBuf| format!("deleted {}: superseded by newer files", path.display());
+    let sum = |last: &PathBuf| {
+        let (count, last) = (others.len(), last.display());
+        format!("deleted {count} more superseded files, the last of them {last}")
+    };
+    named.iter().map(name).chain(others.last().map(sum))
 }
 
 /// Does `work` in a helper thread. The disk may take long, and must not block the other tasks.
@@ -222,6 +234,17 @@ impl Needless {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_purge_of_many_files_names_only_the_first_ones() {
+        let files: Vec<_> = (1..=300)
+            .map(|n| PathBuf::from(format!("/log.{n}")))
+            .collect();
+        let lines: Vec<_> = describe(&files).collect();
+        let sum = "deleted 280 more superseded files, the last of them /log.300";
+        assert_eq!(lines[MOST_NAMED..], [sum]);
+        assert_eq!(describe(&files[..MOST_NAMED]).count(), MOST_NAMED);
+    }
 
     #[test]
     fn many_small_snapshots_are_spared_and_few_large_ones() {
