@@ -39,6 +39,8 @@ const MOST_UNNAMED: u32 = 32 << 20;
 const MUCH_DATA: usize = 64 << 10;
 /// Most ephemeral znodes of a session by which the events of all are estimated.
 const SAMPLE: usize = 64;
+/// Bytes of their paths from which on fewer are taken.
+const SAMPLE_BYTES: usize = 64 << 10;
 /// The scheme `auth` in an entry of an access control list, with its length.
 const AUTH: &[u8] = b"\0\0\0\x04auth";
 /// Bytes of an entry of an access control list, without its identity.
@@ -194,7 +196,10 @@ pub(crate) fn of_last_events(
     if watches.lasting_count() == 0 && !watches.may_have_crowd() {
         return 0;
     }
-    let step = tree.ephemerals_count_of(session).div_ceil(SAMPLE).max(1);
+    let step = sample_step(
+        tree.ephemerals_count_of(session),
+        tree.ephemeral_paths_len(session),
+    );
     let paths = tree
         .ephemeral_znodes(session, 0)
         .step_by(step)
@@ -205,6 +210,12 @@ pub(crate) fn of_last_events(
         events.saturating_mul(EVENT + path.len())
     };
     paths.map(of_deletion).fold(0, usize::saturating_add)
+}
+
+/// Returns the number of znodes for which one stands in the sample. `bytes`: the length of all paths.
+fn sample_step(znodes: usize, bytes: usize) -> usize {
+    let by_bytes = znodes.min(bytes / SAMPLE_BYTES);
+    znodes.div_ceil(SAMPLE).max(by_bytes).max(1)
 }
 
 /// Returns the [`weight`] of a log entry by the time that it takes, even if it is long.
@@ -339,6 +350,13 @@ mod tests {
     use alloc::{format, vec};
     use grevy_proto::request::Create;
     use grevy_proto::{Acl, Encode as _};
+
+    #[test]
+    fn a_sample_of_ephemeral_znodes_has_few_long_paths() {
+        let taken = |znodes: usize, len| znodes.div_ceil(sample_step(znodes, znodes * len));
+        assert_eq!([taken(10, 100), taken(6400, 100)], [10, SAMPLE]);
+        assert_eq!([taken(64, 1 << 20), taken(6400, 8 << 10)], [1, 8]);
+    }
 
     #[test]
     fn entries_with_auth_count_with_all_identities_and_data_does_not() {

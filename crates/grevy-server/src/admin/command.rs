@@ -210,7 +210,7 @@ pub const COMMANDS: &[Command] = &[
         .about("The log behind a transaction, for backups: `?after=0x100000c35`. Only in Grevy."),
     Command::serving("voting_view", ensemble::voting_view)
         .about("The voters with their addresses; empty on a standalone server."),
-    Command::serving("watch_summary", facts::watch_summary)
+    Command::report("watch_summary", facts::watch_summary)
         .also(&["wchs"])
         .about("The number of data watches."),
     Command::report("watches", facts::watches)

@@ -184,7 +184,10 @@ pub(super) fn dump(parts: &Parts, _: &Query) -> Facts {
             (expiry.at.millis().to_string(), sessions.into())
         })
         .collect();
-    let ephemerals = by_session(sessions::ephemerals(parts));
+    let ephemerals = match sessions::ephemerals_if_room(parts) {
+        Ok(ephemerals) => by_session(ephemerals),
+        Err(refusal) => return only("error", refusal.to_string()),
+    };
     let mut facts = only("expiry_time_to_session_ids", expiries);
     facts.insert("session_id_to_ephemeral_paths".into(), ephemerals.into());
     facts

@@ -250,7 +250,16 @@ pub(super) fn dump(parts: &Parts) -> String {
         }
     }
     lines.line("ephemeral nodes dump:");
-    let ephemerals = sessions::ephemerals(parts);
+    match sessions::ephemerals_if_room(parts) {
+        Ok(ephemerals) => dump_ephemerals(ephemerals, &mut lines),
+        Err(refusal) => lines.line(refusal),
+    }
+    lines.line("Connections dump:");
+    dump_connections(parts, &mut lines);
+    lines.0
+}
+
+fn dump_ephemerals(ephemerals: Vec<(SessionId, Vec<String>)>, lines: &mut Lines) {
     lines.line(format_args!(
         "Sessions with Ephemerals ({}):",
         ephemerals.len()
@@ -261,9 +270,6 @@ pub(super) fn dump(parts: &Parts) -> String {
             lines.line(format_args!("\t{path}"));
         }
     }
-    lines.line("Connections dump:");
-    dump_connections(parts, &mut lines);
-    lines.0
 }
 
 fn dump_expiries(expiries: &[Expiry], sessions: usize, lines: &mut Lines) {

@@ -1,5 +1,6 @@
 //! The data directories and their sizes.
 
+use super::disk_looks::Looks;
 use crate::config::Config;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,9 +20,10 @@ pub fn log(config: &Config) -> PathBuf {
     absolute(config.storage.data_log_dir.join(VERSION))
 }
 
-/// Size of all files below a directory, in bytes; 0 if it cannot be read.
+/// Size of all files below a directory, in bytes; 0 if it cannot be read. The last known size if its disk hangs.
 pub fn size(path: &Path) -> u64 {
-    size_within(path, DEEPEST)
+    static SIZES: Looks<u64> = Looks::new(|path| size_within(path, DEEPEST));
+    SIZES.at(path)
 }
 
 fn size_within(path: &Path, depth: usize) -> u64 {

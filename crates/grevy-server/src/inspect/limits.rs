@@ -1,5 +1,6 @@
 //! Limits of the server, so that operators hear of them before they are reached.
 
+use super::disk_looks::Looks;
 use crate::clients::client::footprint::IDLE;
 use crate::metrics::process::{self, Usage};
 use crate::parts::Parts;
@@ -190,10 +191,13 @@ fn certificate(name: &'static str, tls: &Tls) -> Option<Limit> {
     Some(limit.advise("replace the file, which needs no restart"))
 }
 
-/// Size and free space of a directory's disk, in bytes.
+/// Size and free space of a directory's disk, in bytes. The last known values if that disk hangs.
 fn space(directory: &Path) -> Option<(u64, u64)> {
-    let disk = rustix::fs::statvfs(directory).ok()?;
-    Some((disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize))
+    static SPACE: Looks<Option<(u64, u64)>> = Looks::new(|directory| {
+        let disk = rustix::fs::statvfs(directory).ok()?;
+        Some((disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize))
+    });
+    SPACE.at(directory)
 }
 
 fn disks(parts: &Parts) -> Vec<Limit> {

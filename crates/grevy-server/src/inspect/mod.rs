@@ -7,6 +7,7 @@
 pub mod config_text;
 pub mod connections;
 pub mod directories;
+mod disk_looks;
 pub mod ensemble;
 pub mod environment;
 pub mod limits;

@@ -1,10 +1,14 @@
 //! Sessions: when they expire, and which znodes go with them.
 
+use super::watches::{COPIES, LISTED};
+use crate::budget::Budget;
 use crate::parts::Parts;
 use grevy_node::session_clock::SessionClock;
 use grevy_node::{Now, Time};
 use grevy_proto::SessionId;
+use grevy_tree::Tree;
 use std::collections::BTreeSet;
+use std::fmt;
 
 /// Most ephemeral znodes that are copied with the tree locked.
 const AT_ONCE: usize = if cfg!(debug_assertions) { 2 } else { 1024 };
@@ -67,6 +71,37 @@ pub fn tracked(parts: &Parts) -> Tracked {
     })
 }
 
+/// The refusal of a list of ephemeral znodes that would need so many bytes of memory.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct TooLong(u64);
+
+impl fmt::Display for TooLong {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "Listing the ephemeral znodes needs about {} MiB, more than a quarter of the server's memory. Count them instead, with mntr.",
+            self.0 >> 20
+        )
+    }
+}
+
+/// Like [`ephemerals`], unless the list needs too much memory. The tree stores names, and the list repeats their parents.
+pub(crate) fn ephemerals_if_room(parts: &Parts) -> Result<Vec<(SessionId, Vec<String>)>, TooLong> {
+    check_room(&parts.tree.read(), Budget::default().watches() as u64)?;
+    Ok(ephemerals(parts))
+}
+
+fn check_room(tree: &Tree, room: u64) -> Result<(), TooLong> {
+    let paths = tree
+        .ephemeral_owners()
+        .map(|owner| tree.ephemeral_paths_len(owner) as u64);
+    let needed = COPIES * paths.sum::<u64>() + LISTED * tree.ephemerals_count() as u64;
+    match needed > room {
+        true => Err(TooLong(needed)),
+        false => Ok(()),
+    }
+}
+
 /// The ephemeral znodes of each session that has any, ascending.
 pub fn ephemerals(parts: &Parts) -> Vec<(SessionId, Vec<String>)> {
     let mut all: Vec<(SessionId, Vec<String>)> = Vec::new();
@@ -96,4 +131,46 @@ pub fn wall_ms(at: Time, now: Now) -> i64 {
     let ahead = i64::try_from(at.millis()).unwrap_or(i64::MAX);
     let passed = i64::try_from(now.time.millis()).unwrap_or(i64::MAX);
     now.wall_ms.saturating_add(ahead - passed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use grevy_proto::txn::{CreateKind, CreateTxn, Txn, TxnHeader};
+    use grevy_proto::{Acl, Xid, Zxid};
+    use grevy_tree::TreeConfig;
+
+    #[test]
+    fn ephemeral_znodes_count_with_their_whole_paths() {
+        let mut tree = Tree::new(TreeConfig {
+            hash_seed: 1,
+            extended_types: false,
+            emulate_353_ttl: false,
+            digest: false,
+        });
+        let parent = format!("/{}", "p".repeat(100_000));
+        let children = (0..10).map(|number| format!("{parent}/{number}"));
+        for (path, zxid) in [parent.clone()].into_iter().chain(children).zip(1..) {
+            let create = Txn::Create(CreateTxn {
+                path: path.into(),
+                data: None,
+                acl: vec![Acl::OPEN],
+                kind: CreateKind::Plain {
+                    ephemeral: zxid > 1,
+                },
+                parent_cversion: -1,
+            });
+            let header = TxnHeader {
+                session: SessionId(1),
+                cxid: Xid(1),
+                zxid: Zxid(zxid),
+                time: 1,
+                op: create.op().wire(),
+            };
+            tree.apply(&header, &create, &mut |_| {});
+        }
+        assert_eq!(check_room(&tree, 4 << 20), Ok(()));
+        let refusal = check_room(&tree, 1 << 20).unwrap_err().to_string();
+        assert!(refusal.contains("about 2 MiB"), "{refusal}");
+    }
 }

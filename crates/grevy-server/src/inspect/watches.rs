@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::time::{Duration, Instant};
 
-/// A report needs about this many bytes for each watch, and this many copies of each path that it lists.
-const LISTED: u64 = 128;
-const COPIES: u64 = 3;
+/// A report needs about this many bytes for each watch or znode, and this many copies of each path that it lists.
+pub(super) const LISTED: u64 = 128;
+pub(super) const COPIES: u64 = 3;
 /// The system cannot keep to shorter rests.
 const SHORTEST_REST: Duration = Duration::from_micros(100);
 

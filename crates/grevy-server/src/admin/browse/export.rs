@@ -80,21 +80,22 @@ pub(super) async fn download(
 struct Walk {
     /// The next steps; the last one comes first.
     ahead: Vec<Step>,
+    /// The path of the latest znode. The paths of all steps are its beginnings, and take no memory of their own.
+    path: String,
     /// The tree in which the walk began. Another tree has its children in other places.
     generation: u64,
 }
 
 enum Step {
-    Znode(String),
+    Znode,
     /// Collect the names of the children before place `end`.
     List {
-        path: String,
         end: usize,
         names: BTreeSet<String>,
     },
     Children {
-        /// The parent's path; empty for the root.
-        above: String,
+        /// The length of the parent's path; 0 for the root.
+        above: usize,
         names: btree_set::IntoIter<String>,
     },
 }
@@ -103,7 +104,8 @@ impl Walk {
     fn new(parts: &Parts, path: &str) -> Self {
         Self {
             generation: parts.tree.generation(),
-            ahead: vec![Step::Znode(path.to_owned())],
+            ahead: vec![Step::Znode],
+            path: path.to_owned(),
         }
     }
 
@@ -125,32 +127,31 @@ impl Walk {
         let (mut steps, mut bytes) = (0, 0);
         while steps < SLICE && bytes < LONG {
             steps += 1;
+            bytes += self.path.len();
             match self.ahead.pop() {
                 None => break,
-                Some(Step::List { path, end, names }) => {
-                    steps += self.list(&tree, path, end, names);
-                }
+                Some(Step::List { end, names }) => steps += self.list(&tree, end, names),
                 Some(Step::Children { above, mut names }) => {
                     if let Some(name) = names.next() {
-                        let path = format!("{above}/{name}");
+                        self.path.truncate(above);
+                        self.path.extend(["/", &name]);
                         self.ahead.push(Step::Children { above, names });
-                        if path != "/zookeeper" {
-                            self.ahead.push(Step::Znode(path));
+                        if self.path != "/zookeeper" {
+                            self.ahead.push(Step::Znode);
                         }
                     }
                 }
-                Some(Step::Znode(path)) => {
+                Some(Step::Znode) => {
                     // It may have been deleted since it was listed. The first one must exist.
-                    if !self.ahead.is_empty() && tree.get(&path).is_none() {
+                    if !self.ahead.is_empty() && tree.get(&self.path).is_none() {
                         continue;
                     }
-                    let znode = visitor.read(parts, &tree, &path)?;
+                    let znode = visitor.read(parts, &tree, &self.path)?;
                     if matches!(znode.kind(), EphemeralType::Ephemeral(_)) {
                         continue;
                     }
                     bytes += visit(&znode);
                     self.ahead.push(Step::List {
-                        path,
                         end: usize::MAX,
                         names: BTreeSet::new(),
                     });
@@ -161,14 +162,8 @@ impl Walk {
     }
 
     /// Collects the names of some children, the last ones first. Returns their number.
-    fn list(
-        &mut self,
-        tree: &Tree,
-        path: String,
-        end: usize,
-        mut names: BTreeSet<String>,
-    ) -> usize {
-        let Some(znode) = tree.get(&path) else {
+    fn list(&mut self, tree: &Tree, end: usize, mut names: BTreeSet<String>) -> usize {
+        let Some(znode) = tree.get(&self.path) else {
             return 0;
         };
         let end = end.min(znode.child_count());
@@ -176,10 +171,10 @@ impl Walk {
         names.extend(znode.children_at(start..end).map(|it| it.name().to_owned()));
         self.ahead.push(match start {
             0 => Step::Children {
-                above: path.trim_end_matches('/').to_owned(),
+                above: self.path.trim_end_matches('/').len(),
                 names: names.into_iter(),
             },
-            end => Step::List { path, end, names },
+            end => Step::List { end, names },
         });
         end - start
     }

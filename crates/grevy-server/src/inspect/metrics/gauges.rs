@@ -374,22 +374,24 @@ pub fn read(parts: &Parts) -> Vec<(&'static Info, Value)> {
     gauges.chain(of_tls).chain(limits(parts)).collect()
 }
 
-/// Copies all quotas. Others have their turn with the tree after some of them.
+/// Copies all quotas, each with the path of its topmost znode. Others have their turn with the tree after some of them.
 fn copy_quotas(parts: &Parts) -> Vec<(String, QuotaLimits, Option<QuotaUsage>)> {
     const AT_ONCE: usize = if cfg!(debug_assertions) { 1 } else { 256 };
-    let mut all: Vec<(String, _, _)> = Vec::new();
+    /// A path counts as one more quota for each this many bytes.
+    const LONG_PATH: usize = 256;
+    let (mut all, mut last) = (Vec::new(), String::new());
     loop {
-        let last = all.last().map_or("", |(path, ..)| path);
         let tree = parts.tree.read();
-        let quotas = tree.quotas_after(last).take(AT_ONCE);
-        let some: Vec<_> = quotas
-            .map(|it| (it.path.to_owned(), it.limits, it.usage))
-            .collect();
-        drop(tree);
-        let is_last = some.len() < AT_ONCE;
-        all.extend(some);
-        if is_last {
-            return all;
+        let (mut quotas, mut count) = (tree.quotas_after(&last), 0);
+        while count < AT_ONCE {
+            let Some(quota) = quotas.next() else {
+                return all;
+            };
+            count += 1 + quota.path.len() / LONG_PATH;
+            let end = quota.path.match_indices('/').nth(1);
+            let top = end.map_or(quota.path, |(end, _)| &quota.path[..end]);
+            all.push((top.to_owned(), quota.limits, quota.usage));
+            quota.path.clone_into(&mut last);
         }
     }
 }
