@@ -34,7 +34,8 @@ pub enum Output {
     Snapshot(SnapshotInfo),
     /// Start or stop serving clients.
     Service(Service),
-    /// Close the connections of all clients, after sending the replies that are ready.
+    /// Close the connections of all clients, after sending the replies that are ready. If further requests of theirs
+    /// may be on the way to the node, report [`Node::client_closed`](crate::Node::client_closed) at once.
     DropClients,
     /// For the server's metrics: the session expired. [`Clients::expired`](crate::Clients::expired) has the details.
     Expired(SessionId),

@@ -214,7 +214,13 @@ impl Call<'_> {
                 // The next outputs may open the service or replace the tree. No read of these connections must follow.
                 self.clients.release();
                 for client in driver.clients.all() {
-                    client.wire().conn.close(CloseReason::NotServing);
+                    let heard = client.heard();
+                    let session = self.clients.call(&client, |conn| {
+                        conn.close(CloseReason::NotServing);
+                        conn.last_session()
+                    });
+                    // Another thread may still hold a request, which must not take effect without the earlier ones (P1).
+                    self.node.client_closed(client.id(), session, heard);
                 }
                 self.after.drops_clients = true;
             }

@@ -90,16 +90,21 @@ impl Events for Driver {
         self.with_peers(|peers| {
             let zxid = arrived.zxid;
             let keeps = self.with_node(|node, _| node.peer().keeps_own_data());
-            if keeps && !arrived.kinship(&self.tree.read()).may_replace {
-                arrived.discard();
-                return self.with_node(|node, _| node.strange_snapshot_received(now));
-            }
-            let before = self.with_node(|node, _| {
+            let is_strange = keeps && !arrived.kinship(&self.tree.read()).may_replace;
+            let unused = self.with_node(|node, _| {
+                // The node may have hung up while the snapshot was synced.
+                if !node.peer().learns_over(link) {
+                    return Some(arrived);
+                }
+                if is_strange {
+                    node.strange_snapshot_received(now);
+                    return Some(arrived);
+                }
                 let before = peers.received.lock().replace(arrived);
                 node.snapshot_received(now, link, zxid);
                 before
             });
-            before.into_iter().for_each(Arrived::discard);
+            unused.into_iter().for_each(Arrived::discard);
         });
     }
 

@@ -223,3 +223,19 @@ fn shedding_spares_local_sessions() {
     upgraded.wait_for_end();
     local.ping();
 }
+
+/// A request that another thread still holds must not take effect without the earlier ones of its connection (P1).
+#[test]
+fn a_dropped_connection_loses_its_session_before_its_client_hangs_up() {
+    let [quorum, election] = ports();
+    let lines = format!("{ALL}server.1=127.0.0.1:{quorum}:{election}\n");
+    let server = TestServer::member("dropped", &lines);
+    server.wait_until(|| server.word(b"isro") == "rw", "it leads");
+    let client = Client::connect(server.address);
+    let (driver, session) = (&server.parts.driver, client.session);
+    let owner = || driver.look_at_node(|node| node.clock().client(session));
+    assert!(owner().is_some());
+    let now = driver.clock.now();
+    driver.with_node(|node, _| node.begin_stop(now));
+    assert_eq!(owner(), None);
+}

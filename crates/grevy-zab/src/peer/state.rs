@@ -88,6 +88,11 @@ impl Peer {
         }
     }
 
+    /// Whether this server learns over this connection, also before it serves.
+    pub fn learns_over(&self, link: LinkId) -> bool {
+        matches!(&self.role, Role::Learning(learner) if learner.link() == Some(link))
+    }
+
     /// Whether the leader, this server or another, decides writes in the dialect of ClickHouse Keeper.
     pub fn has_dialect(&self) -> bool {
         self.leads() || self.common.leader_has_dialect
