@@ -140,6 +140,8 @@ pub struct Connection {
     read_only_byte: bool,
     /// How to speak with the client.
     speaks: SpokenDialect,
+    /// Whether the client has asked for the features of a ClickHouse Keeper.
+    is_clickhouse: bool,
     timeout_ms: u32,
     unanswered: Unanswered,
     /// A request that waits for a search in the log.
@@ -186,6 +188,7 @@ impl Connection {
             ahead: Ahead::None,
             read_only_byte: false,
             speaks: SpokenDialect::ZooKeeper,
+            is_clickhouse: false,
             timeout_ms: 0,
             unanswered: Unanswered::default(),
             looking_back: None,
@@ -222,6 +225,11 @@ impl Connection {
     /// The session that was opened here, even if the connection is closing now.
     pub fn last_session(&self) -> Option<SessionId> {
         Some(self.session).filter(|session| *session != SessionId::NONE)
+    }
+
+    /// Whether the client would resume its session after the end of this connection. ClickHouse never does.
+    pub fn would_resume(&self) -> bool {
+        !self.is_clickhouse && self.speaks == SpokenDialect::ZooKeeper
     }
 
     /// How the server speaks with the client.

@@ -129,6 +129,8 @@ pub struct Node {
     pub(crate) peer: Peer,
     pub(crate) service: Service,
     pub(crate) stopping: Stopping,
+    /// Whether the orderly end has been announced.
+    pub(crate) will_stop: bool,
     /// Whether service begins once everything committed is applied.
     pub(crate) starting: bool,
     /// The time until which clients wait for a leader.
@@ -300,6 +302,7 @@ impl Node {
             peer,
             service: Service::Paused,
             stopping: Stopping::No,
+            will_stop: false,
             starting: false,
             held_until: now.time + config.tick * PATIENCE,
             pending: Pending::default(),
@@ -521,7 +524,7 @@ impl Node {
 
     /// Whether this server ends sessions, containers and TTL znodes when their time comes.
     pub(crate) fn keeps_time(&self) -> bool {
-        self.decides_writes() && !self.is_stopping()
+        self.decides_writes() && !self.is_stopping() && !self.will_stop
     }
 
     /// Whether this server leads and serves, so that it decides its clients' writes itself. Otherwise these wait for another leader.

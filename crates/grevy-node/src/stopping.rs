@@ -19,6 +19,11 @@ pub(crate) enum Stopping {
 }
 
 impl Node {
+    /// Announces [`Node::begin_stop`]. No global session expires any more, because clients that are sent away cannot come back.
+    pub fn announce_stop(&mut self) {
+        self.will_stop = true;
+    }
+
     /// Begins the orderly end. No frame of a client is handled any more. [`Output::Stopped`] comes
     /// when every accepted request is answered, or after four ticks.
     pub fn begin_stop(&mut self, now: Now) {

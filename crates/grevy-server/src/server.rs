@@ -35,7 +35,7 @@ use crate::storage::run_number;
 use crate::storage::snapshot_thread::Snapshotter;
 use crate::timer;
 use ensemble::EnsembleSetup;
-use grevy_node::{Node, NodeConfig};
+use grevy_node::{Node, NodeConfig, Time};
 use grevy_storage::{Disk, RealDisk};
 use grevy_tls::Tls;
 use grevy_zab::Recovered;
@@ -67,6 +67,8 @@ pub struct Server {
     endpoints: Endpoints,
     /// The keys for clients that log in with Kerberos.
     gate: Option<Arc<Gate>>,
+    /// The time from which the deadlines of recovered sessions count.
+    recovered_at: Time,
 }
 
 impl Server {
@@ -109,7 +111,7 @@ impl Server {
         let gate = gate(&config);
         let node_config = node_config(&config, ensemble.is_some(), gate.clone())?;
         let tree_config = recovered.tree.config().clone();
-        let files = recovered.files;
+        let (files, recovered_at) = (recovered.files, clock.time());
         let (mut node, peers, orders) = match &ensemble {
             None => {
                 let node = Node::standalone(node_config.clone(), &recovered.tree, clock.now());
@@ -190,6 +192,7 @@ impl Server {
             log_thread,
             log_ended,
             ports,
+            recovered_at,
         };
         if let Some(address) = server.address {
             port::write_port_file(&server.parts.config, address);
@@ -276,6 +279,7 @@ impl Server {
         tasks.spawn(crate::clients::upkeep::run(serving.clone()));
         let events = driver.look_at_node(|node| node.gauge_of_shared_events());
         tasks.spawn(crate::clients::bound::enforce(serving.clone(), events));
+        timer::allow_for_slow_start(driver, self.recovered_at);
         tasks.spawn(timer::run(driver.clone()));
         tasks.spawn(timer::enforce_deadlines(driver.clone(), serving.clone()));
         if !driver.is_alone() {
@@ -289,6 +293,7 @@ impl Server {
         }
         stop.await;
         info!("stopping");
+        driver.with_node(|node, _| node.announce_stop());
         port::remove_port_file_soon(config.clone()).await;
         parting::part(serving).await;
         let now = driver.clock.now();

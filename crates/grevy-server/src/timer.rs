@@ -29,6 +29,14 @@ fn notice_pause(driver: &Driver, now: Now) {
     }
 }
 
+/// Gives sessions more time if no client could be heard for long `since` their recovery. A name lookup or a disk may have been slow.
+pub(crate) fn allow_for_slow_start(driver: &Driver, since: Time) {
+    let now = driver.clock.now();
+    if now.time - since > BEAT {
+        driver.with_node(|node, port| node.stood_still_for(now, now.time - since, port));
+    }
+}
+
 /// Wakes the node at its deadlines, until the server stops.
 pub async fn run(driver: Arc<Driver>) {
     loop {
@@ -88,6 +96,7 @@ pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
             shared.metrics.sessionless_connections_expired.add(expired);
         }
         shared.lingering.enforce(now, |_| true);
+        shared.clients.make_room();
         // Those who were let in may have left without asking for anything.
         shared.clients.let_in();
         let time = shared.clock.time();

@@ -10,6 +10,7 @@ use crate::request::named_path;
 use crate::time::Time;
 use crate::watches::Watches;
 use alloc::vec::Vec;
+use grevy_proto::dialect::FEATURE_FLAGS;
 use grevy_proto::reply::{ReplyHeader, encode_reply};
 use grevy_proto::request::RequestHeader;
 use grevy_proto::{Decode, ErrorCode, OpCode, Reader, SessionId, Xid, Zxid};
@@ -91,6 +92,7 @@ impl Connection {
             _ => xid,
         };
         let (record, before) = (reader.rest(), self.output.len());
+        self.is_clickhouse |= op == OpCode::GetData && asks_for_flags(record);
         let mut caller = reads::Caller {
             id: self.id,
             session: self.session().unwrap_or(SessionId::NONE),
@@ -229,4 +231,10 @@ impl Connection {
             notebook.note(answered, path.as_deref());
         }
     }
+}
+
+/// Whether the record of a getData names the features of a ClickHouse Keeper, maybe below the client's root.
+fn asks_for_flags(record: &[u8]) -> bool {
+    let without_watch = record.split_last().map(|(_, rest)| rest);
+    without_watch.is_some_and(|path| path.ends_with(FEATURE_FLAGS.as_bytes()))
 }

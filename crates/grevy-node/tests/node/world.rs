@@ -405,6 +405,10 @@ impl World {
         self.clients.with(client, |c| c.weight_under_way()).unwrap()
     }
 
+    pub fn would_resume(&self, client: ClientId) -> bool {
+        self.clients.borrow()[&client].would_resume()
+    }
+
     pub fn bytes_expected(&self, client: ClientId) -> usize {
         self.clients.with(client, |c| c.bytes_expected()).unwrap()
     }

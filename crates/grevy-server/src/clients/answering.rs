@@ -17,6 +17,7 @@ use tracing::warn;
 #[derive(Debug, Default)]
 pub struct Answering {
     short: Mutex<Option<Thread>>,
+    connections: Mutex<Option<Thread>>,
     files: Mutex<Option<Thread>>,
     long: Mutex<Option<Thread>>,
 }
@@ -49,6 +50,7 @@ impl Answering {
     pub(super) fn ask(&self, client: &Arc<Client>, word: Word) {
         let (mut thread, name) = match word.cost() {
             Cost::Short => (self.short.lock(), "words"),
+            Cost::Connections => (self.connections.lock(), "list-words"),
             Cost::Files => (self.files.lock(), "file-words"),
             Cost::Long => (self.long.lock(), "long-words"),
         };
@@ -67,7 +69,8 @@ impl Answering {
 
     /// Ends the threads. Call this after the workers have ended, so that no word is left to answer.
     pub fn stop(&self) {
-        let threads = [&self.short, &self.files, &self.long].map(|thread| thread.lock().take());
+        let threads = [&self.short, &self.connections, &self.files, &self.long];
+        let threads = threads.map(|thread| thread.lock().take());
         for Thread { asked, handle } in threads.into_iter().flatten() {
             drop(asked);
             let _ = handle.join();

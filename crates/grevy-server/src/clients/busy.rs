@@ -33,8 +33,6 @@ const BUSY: usize = 64;
 /// Work for busy connections after which the worker looks for new requests. No turn counts for more, so that no
 /// connection waits for many turns of each other one.
 const ROUND: usize = 1024;
-/// Work for a step of a TLS handshake.
-const HANDSHAKE: usize = ROUND / 2;
 /// Work for closing a socket and forgetting its connection.
 const ENDING: usize = BUSY;
 /// Work for one step of cleaning up after a connection.
@@ -361,24 +359,15 @@ impl Busyness {
         self.add(sample.work_for(more).max(BUSY));
     }
 
-    /// Counts a step of a TLS handshake, which tells nothing about later turns. Returns `false` if the step has to
-    /// wait in line.
-    pub fn may_shake_hands(&mut self) -> bool {
-        self.may_do(HANDSHAKE)
-    }
-
-    /// Does the same for the end of the connection. Thousands end together when a proxy or a host fails.
+    /// Counts the end of the connection. Returns `false` if the end has to wait in line. Thousands end together
+    /// when a proxy or a host fails.
     pub fn may_end(&mut self) -> bool {
-        self.may_do(ENDING)
-    }
-
-    fn may_do(&mut self, work: usize) -> bool {
         match self.standing {
             Standing::OnTrial => {
                 self.standing = Standing::Outgrown;
-                self.add(work);
+                self.add(ENDING);
             }
-            Standing::Quiet => BUSY_LINE.with_borrow_mut(|busy| busy.was_busy(work)),
+            Standing::Quiet => BUSY_LINE.with_borrow_mut(|busy| busy.was_busy(ENDING)),
             _ => {}
         }
         !self.has_outgrown_trial()

@@ -11,6 +11,7 @@ mod deferred;
 mod download;
 pub(crate) mod footprint;
 mod frames;
+mod handshake;
 mod hearing;
 mod idle;
 mod input;
@@ -381,6 +382,22 @@ impl Client {
     pub fn lacks_session(&self) -> bool {
         let wire = self.wire_soon();
         wire.is_some_and(|wire| wire.conn.session().is_none())
+    }
+
+    /// Whether output waits, and the client has taken some since the last look or within this `time`.
+    pub(super) fn has_taken_output_within(&self, time: Duration) -> bool {
+        let Some(mut wire) = self.wire_soon() else {
+            return false;
+        };
+        wire.has_output()
+            && (self.look_at_socket(&mut wire)
+                || self.shared.clock.time() - wire.held.last_progress() < time)
+    }
+
+    /// Whether the client would resume its session after the end of this connection, as far as that is known at once.
+    pub(crate) fn would_resume(&self) -> bool {
+        self.wire_soon()
+            .is_some_and(|wire| wire.conn.would_resume())
     }
 
     /// Whether a session is open and the connection goes on.

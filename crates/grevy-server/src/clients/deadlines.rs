@@ -32,14 +32,25 @@ impl Deadlines {
     }
 
     /// Ends the connections whose time is over and for which `is_late` still holds. Returns their
-    /// number.
+    /// number. A client that keeps reading its last output gets the same time again.
     pub fn enforce(&self, now: Instant, is_late: impl Fn(&Client) -> bool) -> u64 {
         let mut ended = 0;
-        let now = self.micros(now);
+        let (now, next) = (self.micros(now), self.micros(now + self.limit));
         let mut queue = self.queue.lock();
         while queue.front().is_some_and(|(at, _)| *at <= now) {
             let client = queue.pop_front().and_then(|(_, client)| client.upgrade());
-            if let Some(client) = client.filter(|client| is_late(client)) {
+            let Some(client) = client else {
+                continue;
+            };
+            let is_late = is_late(&client);
+            // Another thread may have kept a paused connection from being judged.
+            let gets_more = match is_late {
+                true => client.has_taken_output_within(self.limit / 2),
+                false => client.is_paused(),
+            };
+            if gets_more && next > now {
+                queue.push_back((next, Arc::downgrade(&client)));
+            } else if is_late {
                 client.abort();
                 ended += 1;
             }

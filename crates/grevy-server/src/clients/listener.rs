@@ -92,6 +92,7 @@ pub async fn run(
                 if let Some(ReachedLimit { from, limit, line }) = full(&shared, peer, room) {
                     shared.metrics.connections_rejected.add(1);
                     shared.refusals.tell(from, limit, line);
+                    shared.clients.want_place(from);
                 } else if let Err(error) = admit(&shared, stream, peer, worker, port) {
                     shared.metrics.connections_rejected.add(1);
                     info!(%peer, "connection refused: {error}");

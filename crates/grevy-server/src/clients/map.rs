@@ -4,7 +4,9 @@ use crate::audit::AuditLog;
 use crate::clients::client::Client;
 use crate::clients::dispatch::Dispatch;
 use crate::clients::farewells::Expired;
+use crate::clients::handshakes::Handshakes;
 use crate::clients::intake::Intake;
+use crate::clients::places::Wanted;
 use crate::clients::room::Trip;
 use crate::load::Load;
 use crate::stats::{Batch, Sent, Stats};
@@ -46,6 +48,9 @@ pub struct ClientMap {
     pub events: Dispatch,
     /// The writes that all connections have under way.
     pub intake: Intake,
+    /// The steps of TLS handshakes that wait.
+    pub(super) handshakes: Arc<Handshakes>,
+    pub(super) wanted: Wanted,
     map: RwLock<ById>,
     /// When each client was last heard whose connection has ended, until the node knows of the end.
     /// Otherwise, its session could expire in between.

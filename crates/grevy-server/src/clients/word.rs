@@ -83,8 +83,10 @@ const SIMPLE: [(&[u8; 4], Word); 21] = [
 /// The work for the answer to a word.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cost {
-    /// At most a look at each connection.
+    /// Hardly any.
     Short,
+    /// A look at each connection.
+    Connections,
     /// A look at the data directories, whose disk may hang.
     Files,
     /// A look at all watches, or at all sessions and their znodes.
@@ -151,6 +153,7 @@ impl Word {
     /// The work that the answer takes.
     pub(super) fn cost(self) -> Cost {
         match self {
+            Self::Cons | Self::Crst | Self::Stat => Cost::Connections,
             Self::Conf | Self::Dirs | Self::Mntr => Cost::Files,
             Self::Dump | Self::Wchc | Self::Wchp | Self::Wchs => Cost::Long,
             _ => Cost::Short,

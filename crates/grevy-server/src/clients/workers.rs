@@ -1,6 +1,7 @@
 //! The threads that serve connections. Each has its own reactor, so that a connection lives on one
 //! thread from its first byte to its last.
 
+use super::handshakes;
 use crate::clients::client::{Protocol, Serve};
 use crate::clients::dispatch::{send_all, send_replies};
 use crate::clients::shared::Shared;
@@ -42,14 +43,19 @@ pub struct Accepted {
 pub struct Workers {
     queues: Vec<UnboundedSender<Accepted>>,
     threads: Vec<(oneshot::Sender<()>, JoinHandle<()>)>,
+    handshakes: handshakes::Threads,
 }
 
 impl Workers {
-    /// Starts `count` threads.
+    /// Starts `count` threads, and those for TLS handshakes.
     pub fn start(count: usize, shared: &Arc<Shared>) -> io::Result<Self> {
+        // Handshakes leave one processor to the clients that have their sessions.
+        let for_handshakes = shared.tls.as_ref().map_or(0, |_| count.max(2) - 1);
+        let handshakes = shared.clients.handshakes.clone();
         let mut workers = Self {
             queues: Vec::new(),
             threads: Vec::new(),
+            handshakes: handshakes::Threads::start(for_handshakes, handshakes)?,
         };
         let count = u16::try_from(count.max(1)).unwrap_or(u16::MAX);
         for number in 0..count {
@@ -88,6 +94,7 @@ impl Workers {
 
     /// Drops all connections and ends the threads.
     pub fn stop(self) {
+        drop(self.handshakes);
         for (stop, thread) in self.threads {
             // A thread that has already ended needs no signal.
             let _ = stop.send(());

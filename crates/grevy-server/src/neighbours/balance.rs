@@ -146,7 +146,7 @@ impl Balance {
         }
         let owners: HashSet<SessionId> = serving.tree.glance().ephemeral_owners().collect();
         let mut clients = serving.clients.all();
-        clients.retain(|client| client.established_ms() < since);
+        clients.retain(|client| client.established_ms() < since && client.would_resume());
         let turns = [false, true].map(|owns| clients.iter().map(move |client| (client, owns)));
         let closed = turns.into_iter().flatten().filter_map(|(client, owns)| {
             let may_move = |it| owners.contains(&it) == owns && !self.moved.contains(&it);

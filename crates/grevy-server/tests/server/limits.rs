@@ -15,6 +15,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Bytes of a setData request for "/a" besides its data: header, path, length, version.
 const AROUND: usize = 8 + 6 + 4 + 4;
@@ -347,6 +348,25 @@ fn connections_of_one_address_are_counted() {
         "the connection ends",
     );
     assert_eq!(Client::connect(server.address).get("/"), ErrorCode::Ok);
+}
+
+#[test]
+fn dead_connections_give_up_their_places_before_their_sessions_expire() {
+    for limit in ["maxClientCnxns", "maxCnxns"] {
+        // Sessions expire on ticks, which leaves this test much time.
+        let lines = format!("{limit}=2\ntickTime=600000\nminSessionTimeout=1000\n");
+        let server = TestServer::new(&format!("dead-{limit}"), &lines);
+        let mut live = Client::connect_for(server.address, Duration::from_secs(600));
+        let mut dead = Client::connect_for(server.address, Duration::from_secs(1));
+        dead.create("/lock", b"", 1);
+        let has_room = || {
+            drop(TcpStream::connect(server.address));
+            dead.stream.peek(&mut [0]).is_ok()
+        };
+        dead.stream.set_nonblocking(true).expect("a socket");
+        server.wait_until(has_room, "the dead connection ends");
+        assert_eq!(live.get("/lock"), ErrorCode::Ok);
+    }
 }
 
 /// Bytes of data that all threads of a client may ask for at once.

@@ -5,6 +5,7 @@ use crate::test_server::{PATIENCE, SHORT_TICKS, TestServer};
 use grevy_proto::ErrorCode;
 use socket2::SockRef;
 use std::io::{Read as _, Write as _};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -145,6 +146,33 @@ fn cutting_off_a_frozen_client_is_no_sign_of_its_life() {
         Some(grevy_node::CloseReason::OutputLimit(_))
     ));
     assert!(is_silent());
+}
+
+#[test]
+fn a_stopping_server_ends_no_session_while_it_waits_for_another_client() {
+    let server = TestServer::new("parting-expiry", SHORT_TICKS);
+    let mut slow = Client::connect(server.address);
+    slow.stream.write_all(&[0]).expect("a part of a request");
+    let mut owner = Client::connect_for(server.address, Duration::from_millis(1500));
+    owner.create("/lock", b"", 1);
+    let tree = server.parts.tree.clone();
+    drop(server);
+    assert!(tree.read().get("/lock").is_some());
+}
+
+#[test]
+fn sessions_outlast_a_slow_start_behind_the_recovery() {
+    let server = TestServer::new("slow-start", "tickTime=1000\nforceSync=no\n");
+    let timeout = Duration::from_secs(2);
+    Client::connect_for(server.address, timeout).create("/lock", b"", 1);
+    drop(server);
+    let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join("server-slow-start/zoo.cfg");
+    let recovered = TestServer::recover(&file, &[]);
+    std::thread::sleep(timeout * 3 / 2);
+    let server = TestServer::run(recovered);
+    let mut client = Client::connect(server.address);
+    client.sync();
+    assert_eq!(client.get("/lock"), ErrorCode::Ok);
 }
 
 /// A process may start and stop many servers, as tests of applications do.

@@ -123,3 +123,16 @@ fn a_connection_that_the_server_closes_ends_although_its_long_request_waits() {
     server.wait_until(|| !served.is_paused(), "the request has had its turn");
     assert_eq!(sets_after(&server, client), 0);
 }
+
+#[test]
+fn an_ended_connection_loses_its_socket_although_its_long_request_waits() {
+    let server = TestServer::new("freed-while-away", "");
+    let mut client = Client::connect(server.address);
+    let served = server.parts.serving.clients.all().remove(0);
+    let _go_on = block_long_requests(&server);
+    send(&mut client, &long_multi());
+    server.wait_until(|| served.wire().is_away, "the request waits");
+    served.abort();
+    drop(served);
+    client.wait_for_end();
+}

@@ -103,13 +103,19 @@ impl TestServer {
     }
 
     fn start_with(file: &Path, arguments: &[&str]) -> Self {
+        Self::run(Self::recover(file, arguments))
+    }
+
+    /// Returns a server that has its data, and does not [run](Self::run) yet.
+    pub fn recover(file: &Path, arguments: &[&str]) -> Server {
         let file = file.display().to_string();
         let arguments = Arguments::parse([&*file].iter().chain(arguments).copied());
         let loaded = config::load(&arguments, &OnDisk).expect("a good configuration");
-        Self::run(Server::start(loaded).expect("the server starts"))
+        Server::start(loaded).expect("the server starts")
     }
 
-    fn run(server: Server) -> Self {
+    /// Lets a server serve.
+    pub fn run(server: Server) -> Self {
         let (stop, stopped) = oneshot::channel();
         Self {
             parts: server.parts().clone(),

@@ -9,6 +9,7 @@ use grevy_server::config::FourLetterWords;
 use serde_json::Value;
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::time::Duration;
 
 const ALL: &str = "4lw.commands.whitelist=*\n";
 const VERSION: &str = "3.9.5-grevy-*, built on @-@-@ @:@ UTC";
@@ -337,6 +338,38 @@ fn a_report_that_is_longer_than_the_sockets_take_arrives_whole() {
     (0..PATHS).for_each(|number| client.watch_on(&format!("/{}{number}", "p".repeat(100_000))));
     let report = server.word(b"wchc");
     assert_eq!(report.matches("\t/p").count(), PATHS);
+}
+
+#[test]
+fn a_report_arrives_whole_although_its_reader_takes_longer_than_new_connections_may() {
+    const PATHS: usize = 150;
+    let lines = format!("{ALL}nio.sessionlessCnxnTimeout=2000\n");
+    let server = TestServer::new("slow-report", &lines);
+    let mut client = Client::connect(server.address);
+    (0..PATHS).for_each(|number| client.watch_on(&format!("/{}{number}", "p".repeat(100_000))));
+    let mut stream = TcpStream::connect(server.address).expect("a connection");
+    stream.write_all(b"wchc").expect("it is sent");
+    let mut report = String::new();
+    let mut read_some = || (&stream).take(100_000).read_to_string(&mut report);
+    while read_some().expect("a part of the report") > 0 {
+        std::thread::sleep(Duration::from_millis(25));
+    }
+    assert_eq!(report.matches("\t/p").count(), PATHS);
+}
+
+#[test]
+fn a_health_check_does_not_wait_for_a_report_on_connections() {
+    let server = TestServer::new("words-beside-connections", ALL);
+    let _client = Client::connect(server.address);
+    let listed = server.parts.serving.clients.all().remove(0);
+    let streams = connect(&server, 2);
+    let (report, mut check) = (&streams[0], &streams[1]);
+    let locked = listed.wire();
+    ask(&server, report, "cons", 1);
+    check.write_all(b"ruok").expect("it is sent");
+    assert_eq!(answer(check), "imok");
+    drop(locked);
+    assert!(answer(report).contains("sid=0x"));
 }
 
 #[test]

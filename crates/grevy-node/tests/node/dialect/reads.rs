@@ -103,6 +103,20 @@ fn reading_flags_that_are_znodes_changes_nothing() {
 }
 
 #[test]
+fn a_client_that_asks_for_the_flags_is_known_to_resume_no_session() {
+    let mut world = World::new();
+    for (path, expected) in [
+        ("/keeper", true),
+        (FEATURE_FLAGS, false),
+        ("/root/keeper/feature_flags", false),
+    ] {
+        let (client, _) = world.connect();
+        world.read(client, OpCode::GetData, path, false);
+        assert_eq!(world.would_resume(client), expected, "{path}");
+    }
+}
+
+#[test]
 fn lists_have_the_wanted_kind_of_children() {
     let (mut world, client) = world();
     create(&mut world, &["/a", "/a/x~", "/a/y", "/a/z~"]);

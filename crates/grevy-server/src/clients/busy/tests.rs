@@ -61,26 +61,26 @@ async fn a_busy_connection_that_has_rested_does_not_wait_in_line() {
 }
 
 #[tokio::test]
-async fn handshakes_that_come_together_wait_in_line() {
+async fn ends_that_come_together_wait_in_line() {
     let cx = Context::from_waker(Waker::noop());
     let mut all = [Busyness::default(); 100];
-    let mut shake_hands = |(busyness, id): (&mut Busyness, u32)| {
-        // The limit for handshakes holds even if the herd's line lets everybody through.
+    let mut end = |(busyness, id): (&mut Busyness, u32)| {
+        // The limit for ends holds even if the herd's line lets everybody through.
         BUSY_LINE.with_borrow_mut(|busy| busy.herd = Herd::default());
-        // A handshake that has to wait has not been received, so its connection looks idle.
+        // A connection that ends has received nothing, and so looks idle.
         busyness.wake_up(ClientId(id), cx.waker(), || Some(IDLE));
         busyness
             .poll_turn(ClientId(id), &cx, Duration::default)
             .is_ready()
-            && busyness.may_shake_hands()
+            && busyness.may_end()
     };
     let at_once = [(); 2].map(|()| {
-        let each = all.iter_mut().zip(0..).map(&mut shake_hands);
+        let each = all.iter_mut().zip(0..).map(&mut end);
         each.filter(|is_done| *is_done).count()
     });
-    assert_eq!(at_once, [2, 2]);
+    assert_eq!(at_once, [ROUND / ENDING; 2]);
     let in_line = all.iter().filter(|it| it.standing == Standing::InLine);
-    assert_eq!(in_line.count(), 96);
+    assert_eq!(in_line.count(), 100 - 2 * ROUND / ENDING);
 }
 
 #[tokio::test]

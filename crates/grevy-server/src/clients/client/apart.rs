@@ -12,6 +12,7 @@ use grevy_proto::dialect::alone;
 use grevy_proto::request::RequestHeader;
 use grevy_proto::{Decode as _, OpCode, Reader, SessionId};
 use grevy_tree::Tree;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 /// A request of many parts takes long from this length on, in bytes.
@@ -136,9 +137,14 @@ impl Serve {
         drop(wire);
         self.client.expect_look();
         self.client.pause();
-        let client = self.client.clone();
-        let since = client.shared.clock.time();
-        let work = Box::new(move || client.handle_apart(since));
+        // A connection that ends meanwhile must not keep its socket.
+        let client = Arc::downgrade(&self.client);
+        let since = self.client.shared.clock.time();
+        let work = Box::new(move || {
+            if let Some(client) = client.upgrade() {
+                client.handle_apart(since);
+            }
+        });
         self.client.shared.node.do_apart(work, is_write, size);
     }
 

@@ -37,7 +37,8 @@ impl Client {
             wire.conn.buffer().waive_data();
             self.account(wire);
         }
-        footprint.bytes += wire.conn.memory() + wire.tls.as_ref().map_or(0, |tls| TLS + tls.held());
+        let tls = wire.tls.as_ref().map(|tls| TLS + tls.held() + tls.input());
+        footprint.bytes += wire.conn.memory() + tls.unwrap_or(0);
         footprint
     }
 

@@ -52,6 +52,22 @@ impl Client {
         heard
     }
 
+    /// Whether the client has been silent for two thirds of its session's timeout. Clients leave such a connection.
+    pub(in crate::clients) fn is_given_up(&self) -> bool {
+        let Some(wire) = self
+            .wire
+            .try_lock()
+            .filter(|it| it.conn.session().is_some())
+        else {
+            return false;
+        };
+        let (last_bytes, patience) = (self.last_bytes(&wire), wire.conn.timeout() * 2 / 3);
+        drop(wire);
+        let now = self.shared.clock.time();
+        // The first look needs no call of the system.
+        now - last_bytes > patience && now - self.heard() > patience
+    }
+
     fn may_have_sent_after(&self, time: Time) -> bool {
         self.last_arrival().is_none_or(|at| at > time + COARSE)
     }

@@ -63,6 +63,8 @@ const _: () = assert!(size_of::<Serve>() <= 24);
 pub(super) enum State {
     /// Nothing received: a four-letter word may come.
     Fresh,
+    /// Another thread does a step of the TLS handshake.
+    Shaking,
     Serving,
     /// Another thread makes the answer to a four-letter word.
     Asked,
@@ -184,6 +186,13 @@ impl Serve {
         loop {
             if self.client.aborted.load(Ordering::Relaxed) {
                 return Poll::Ready(Ok(()));
+            }
+            if self.state == State::Shaking {
+                if self.client.is_paused() {
+                    return Poll::Pending;
+                }
+                self.end_step()?;
+                continue;
             }
             if self.state == State::Asked {
                 if self.client.is_paused() {
@@ -432,12 +441,6 @@ impl Serve {
         cx: &mut Context<'_>,
         left: Left,
     ) -> Poll<io::Result<()>> {
-        if self.state == State::Fresh
-            && self.client.has_handshake_to_do()
-            && !self.busyness.may_shake_hands()
-        {
-            return Poll::Ready(Ok(()));
-        }
         self.client.is_receiving.store(true, Ordering::Release);
         let polled = READ.with_borrow_mut(|buffer| {
             let buffer = match self.busyness.is_on_trial() {

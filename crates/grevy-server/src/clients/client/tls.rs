@@ -1,6 +1,7 @@
 //! TLS on a connection. The session lies beside the connection and is used under the same lock, by
-//! the thread that sends or receives.
+//! the thread that sends or receives. Only the [handshake](super::handshake) is done elsewhere.
 
+use super::handshake::Step;
 use super::serve::State;
 use super::{Client, Sent, Serve, pieces};
 use crate::certificates;
@@ -11,7 +12,6 @@ use grevy_node::connection::OutputBuffer;
 use grevy_proto::Id;
 use grevy_tls::Certificate;
 use grevy_tls::rustls::{self, CertificateError, Connection, ServerConnection};
-use rustix::net::RecvFlags;
 use std::cell::RefCell;
 use std::fmt;
 use std::io::{self, Write as _};
@@ -49,6 +49,10 @@ pub struct Session {
     connection: Connection,
     /// Present during the handshake.
     handshake: Option<Handshake>,
+    /// Present while the connection waits for a step of the handshake.
+    pub(super) step: Option<Box<Step>>,
+    /// Bytes of the handshake that `connection` may keep: unfinished messages, and the client's certificates.
+    kept: usize,
     /// Number of bytes that were last encrypted together. All earlier ones are sent.
     encrypted: usize,
     /// Whether the client sends nothing more.
@@ -77,20 +81,14 @@ impl Drop for Handshake {
     }
 }
 
-/// The result of received bytes.
-struct Received {
-    /// Whether the handshake was completed by these bytes.
-    is_new: bool,
-    /// Whether the client sends nothing more.
-    has_ended: bool,
-}
-
 impl Session {
     fn new(config: Arc<rustls::ServerConfig>, shared: Arc<Shared>) -> Result<Self, rustls::Error> {
         Ok(Self {
             connection: ServerConnection::new(config)?.into(),
             encrypted: 0,
             handshake: Some(Handshake::begin(shared)),
+            step: None,
+            kept: 0,
             has_ended: false,
         })
     }
@@ -105,6 +103,21 @@ impl Session {
         if self.has_output() { self.encrypted } else { 0 }
     }
 
+    /// Memory that the client's messages of the handshake take up, roughly.
+    pub(super) fn input(&self) -> usize {
+        self.kept + self.step.as_ref().map_or(0, |step| step.memory())
+    }
+
+    /// Whether the handshake is neither complete nor has failed.
+    pub(super) fn is_handshaking(&self) -> bool {
+        self.handshake.is_some()
+    }
+
+    /// Whether the client's first message has had its answer.
+    pub(super) fn has_begun(&self) -> bool {
+        self.connection.protocol_version().is_some()
+    }
+
     /// Has less output encrypted at a time while memory `is_short`.
     pub(super) fn save_memory(&mut self, is_short: bool) {
         let limit = if is_short { SMALL_BUFFER } else { BUFFER };
@@ -112,12 +125,20 @@ impl Session {
     }
 
     /// Decrypts received bytes and appends them to `plain`.
-    fn receive(&mut self, bytes: &[u8], plain: &mut Vec<u8>) -> Result<Received, rustls::Error> {
+    pub(super) fn receive(
+        &mut self,
+        bytes: &[u8],
+        plain: &mut Vec<u8>,
+    ) -> Result<(), rustls::Error> {
         let received = records::receive(&mut self.connection, bytes, plain);
-        let is_over = received.is_err() || !self.connection.is_handshaking();
-        let is_new = is_over && self.handshake.take().is_some();
-        self.has_ended |= received == Ok(true);
-        received.map(|has_ended| Received { is_new, has_ended })
+        if received.is_ok() && self.connection.is_handshaking() {
+            self.kept += bytes.len();
+        } else if self.handshake.take().is_some() {
+            let shown = self.connection.peer_certificates().unwrap_or_default();
+            self.kept = shown.iter().map(|certificate| certificate.len()).sum();
+        }
+        self.has_ended |= received?;
+        Ok(())
     }
 
     /// Encrypts `output` from `sent` on, and sends. Moves `sent` past all that is encrypted, as
@@ -152,7 +173,7 @@ impl Session {
     }
 
     /// Whether the client's certificate is for this address, or the client has shown none.
-    fn is_from(&self, address: IpAddr) -> bool {
+    pub(super) fn is_from(&self, address: IpAddr) -> bool {
         let shown = self.connection.peer_certificates().and_then(<[_]>::first);
         let address = address.to_canonical().to_string();
         shown.is_none_or(|shown| {
@@ -161,7 +182,7 @@ impl Session {
     }
 
     /// The client's identities by its certificate, if it has shown one.
-    fn ids(&self, super_user: Option<&str>) -> Vec<Id> {
+    pub(super) fn ids(&self, super_user: Option<&str>) -> Vec<Id> {
         let certificates = self.connection.peer_certificates().unwrap_or_default();
         certificates::ids(certificates, super_user)
     }
@@ -193,40 +214,21 @@ impl Serve {
                 return Ok(());
             }
         }
+        if let Some(session) = wire.tls.as_mut().filter(|it| it.is_handshaking()) {
+            session.step = Some(Box::new(Step::Due(bytes.to_vec())));
+            let has_begun = session.has_begun();
+            drop(wire);
+            self.begin_step(has_begun);
+            return Ok(());
+        }
         PLAIN.with_borrow_mut(|plain| {
             plain.clear();
-            let Some(session) = &mut wire.tls else {
-                return Ok(());
-            };
-            match session.receive(bytes, plain) {
-                Ok(received) => {
-                    if received.is_new {
-                        let secure = client.shared.config.clients.secure.as_ref();
-                        if secure.is_some_and(|it| it.checks_clients)
-                            && !session.is_from(client.peer.ip())
-                        {
-                            drop(wire);
-                            client.tell_wrong_address();
-                            self.state = State::Answered;
-                            return Ok(());
-                        }
-                        let super_user = secure.and_then(|secure| secure.super_user.as_deref());
-                        let ids = session.ids(super_user);
-                        wire.conn.identify(ids);
-                    }
-                    drop(wire);
-                    if !plain.is_empty() {
-                        self.take(plain, now)?;
-                    }
-                    // Requests that wait are handled first, and a four-letter word is answered.
-                    match received.has_ended && self.state == State::Fresh {
-                        true => Err(io::ErrorKind::UnexpectedEof.into()),
-                        false => Ok(()),
-                    }
-                }
-                Err(error) => {
+            let received = wire.tls.as_mut().map(|it| it.receive(bytes, plain));
+            drop(wire);
+            match received {
+                None | Some(Ok(())) => self.take_decrypted(plain, now),
+                Some(Err(error)) => {
                     // The reason is sent to the client, and nothing after it.
-                    drop(wire);
                     client.tell_tls_failure(&error);
                     self.state = State::Answered;
                     Ok(())
@@ -234,27 +236,24 @@ impl Serve {
             }
         })
     }
+
+    /// Handles the content of received records.
+    pub(super) fn take_decrypted(&mut self, plain: &[u8], now: Time) -> io::Result<()> {
+        if !plain.is_empty() {
+            self.take(plain, now)?;
+        }
+        // Requests that wait are handled first, and a four-letter word is answered.
+        match self.state == State::Fresh && self.client.has_ended_tls() {
+            true => Err(io::ErrorKind::UnexpectedEof.into()),
+            false => Ok(()),
+        }
+    }
 }
 
 impl Client {
     /// Whether the client has said in TLS that it sends nothing more.
     pub(super) fn has_ended_tls(&self) -> bool {
         self.protocol != Protocol::Plain && self.wire().tls.as_ref().is_some_and(|it| it.has_ended)
-    }
-
-    /// Whether bytes wait in the socket that belong to a TLS handshake.
-    pub(super) fn has_handshake_to_do(&self) -> bool {
-        if self.protocol == Protocol::Plain {
-            return false;
-        }
-        let wire = self.wire();
-        let is_handshaking = wire.tls.as_ref().map(|it| it.connection.is_handshaking());
-        drop(wire);
-        let mut first = [0];
-        let flags = RecvFlags::PEEK | RecvFlags::DONTWAIT;
-        is_handshaking != Some(false)
-            && rustix::net::recv(&self.socket, &mut first, flags).is_ok_and(|(len, _)| len > 0)
-            && (is_handshaking.is_some() || first == [HANDSHAKE])
     }
 
     fn tell_missing_tls(&self) {
@@ -269,7 +268,7 @@ impl Client {
         );
     }
 
-    fn tell_wrong_address(&self) {
+    pub(super) fn tell_wrong_address(&self) {
         self.shared.metrics.failed_handshakes.add(1);
         self.shared.auth_failures.add(1);
         let peer = self.peer;
@@ -283,7 +282,7 @@ impl Client {
         );
     }
 
-    fn tell_tls_failure(&self, error: &rustls::Error) {
+    pub(super) fn tell_tls_failure(&self, error: &rustls::Error) {
         self.shared.metrics.failed_handshakes.add(1);
         self.shared.auth_failures.add(1);
         let peer = self.peer;

@@ -1,0 +1,182 @@
+//! The line of TLS handshakes, and the threads that do their steps.
+//!
+//! A step takes milliseconds with an RSA key or a long list of revoked certificates. A worker would serve nobody meanwhile.
+//!
+//! Thousands of clients may come at once, and each gives up after some seconds. Served in their order, all would get
+//! their turn just before that. In a long line, the newest therefore go first.
+
+use super::client::Client;
+use parking_lot::{Condvar, Mutex};
+use std::collections::VecDeque;
+use std::io;
+use std::sync::{Arc, Weak};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+/// The line is long if its oldest handshake has waited for this time.
+const LONG_WAIT: Duration = Duration::from_millis(250);
+/// Most later steps in a row while first ones wait. A client may send its last message in some pieces.
+const LATER_IN_A_ROW: u8 = 4;
+
+/// The steps that wait for a thread.
+#[derive(Debug, Default)]
+pub(super) struct Handshakes {
+    line: Mutex<Line<Client>>,
+    changed: Condvar,
+}
+
+impl Handshakes {
+    /// Adds a step. `has_begun`: the server has answered this client before.
+    pub fn push(&self, client: &Arc<Client>, has_begun: bool) {
+        let client = Arc::downgrade(client);
+        self.line.lock().push(client, has_begun, Instant::now());
+        self.changed.notify_one();
+    }
+
+    /// Does steps until the line is over.
+    fn serve(&self) {
+        while let Some(client) = self.next() {
+            client.shake_hands();
+        }
+    }
+
+    fn next(&self) -> Option<Arc<Client>> {
+        let mut line = self.line.lock();
+        while !line.is_over {
+            match line.pop(Instant::now()) {
+                Some(client) => return Some(client),
+                None => self.changed.wait(&mut line),
+            }
+        }
+        None
+    }
+}
+
+/// The threads that do the steps. They end with this value.
+#[derive(Debug)]
+pub(super) struct Threads {
+    handshakes: Arc<Handshakes>,
+    handles: Vec<JoinHandle<()>>,
+}
+
+impl Threads {
+    /// Starts `count` threads.
+    pub fn start(count: usize, handshakes: Arc<Handshakes>) -> io::Result<Self> {
+        let handles = Vec::new();
+        let mut threads = Self {
+            handshakes,
+            handles,
+        };
+        for _ in 0..count {
+            let handshakes = threads.handshakes.clone();
+            let thread = thread::Builder::new().name("handshakes".to_owned());
+            threads
+                .handles
+                .push(thread.spawn(move || handshakes.serve())?);
+        }
+        Ok(threads)
+    }
+}
+
+impl Drop for Threads {
+    fn drop(&mut self) {
+        self.handshakes.line.lock().is_over = true;
+        self.handshakes.changed.notify_all();
+        for handle in self.handles.drain(..) {
+            let _ = handle.join();
+        }
+    }
+}
+
+/// Connections with a step to do. They may end while they wait.
+#[derive(Debug)]
+struct Line<T> {
+    /// First steps, each with the time when it came.
+    first: VecDeque<(Instant, Weak<T>)>,
+    later: VecDeque<Weak<T>>,
+    later_in_a_row: u8,
+    is_over: bool,
+}
+
+impl<T> Default for Line<T> {
+    fn default() -> Self {
+        Self {
+            first: VecDeque::new(),
+            later: VecDeque::new(),
+            later_in_a_row: 0,
+            is_over: false,
+        }
+    }
+}
+
+impl<T> Line<T> {
+    fn push(&mut self, client: Weak<T>, has_begun: bool, now: Instant) {
+        match has_begun {
+            true => self.later.push_back(client),
+            false => self.first.push_back((now, client)),
+        }
+    }
+
+    fn pop(&mut self, now: Instant) -> Option<Arc<T>> {
+        // In a lasting overload, the oldest never have a turn.
+        while let Some((_, client)) = self.first.front()
+            && client.strong_count() == 0
+        {
+            self.first.pop_front();
+        }
+        std::iter::from_fn(|| self.take(now)).find_map(|client| client.upgrade())
+    }
+
+    fn take(&mut self, now: Instant) -> Option<Weak<T>> {
+        if (self.later_in_a_row < LATER_IN_A_ROW || self.first.is_empty())
+            && let Some(client) = self.later.pop_front()
+        {
+            self.later_in_a_row = self.later_in_a_row.saturating_add(1);
+            return Some(client);
+        }
+        self.later_in_a_row = 0;
+        let (oldest, _) = self.first.front()?;
+        let next = match now.duration_since(*oldest) >= LONG_WAIT {
+            true => self.first.pop_back(),
+            false => self.first.pop_front(),
+        };
+        next.map(|(_, client)| client)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the order of steps after this wait. Capital letters are later steps.
+    fn order(steps: &str, wait: Duration) -> String {
+        let (mut line, now) = (Line::default(), Instant::now());
+        let steps: Vec<_> = steps.chars().map(Arc::new).collect();
+        for step in &steps {
+            line.push(Arc::downgrade(step), step.is_uppercase(), now);
+        }
+        std::iter::from_fn(|| line.pop(now + wait).as_deref().copied()).collect()
+    }
+
+    #[test]
+    fn handshakes_that_have_begun_go_first_but_not_for_ever() {
+        assert_eq!(order("abABCDEFGHIJ", Duration::ZERO), "ABCDaEFGHbIJ");
+    }
+
+    #[test]
+    fn the_newest_go_first_only_in_a_long_line() {
+        assert_eq!(order("abc", LONG_WAIT / 2), "abc");
+        assert_eq!(order("abc", LONG_WAIT), "cba");
+    }
+
+    #[test]
+    fn ended_connections_leave_a_line_that_stays_long() {
+        let (mut line, start) = (Line::default(), Instant::now());
+        let (old, new) = (Arc::new('a'), Arc::new('b'));
+        (0..100).for_each(|_| line.push(Weak::new(), false, start));
+        line.push(Arc::downgrade(&old), false, start);
+        line.push(Arc::downgrade(&new), false, start + LONG_WAIT);
+        assert_eq!(line.pop(start + LONG_WAIT), Some(new));
+        assert_eq!(line.first.len(), 1);
+    }
+}
