@@ -342,11 +342,8 @@ fn an_edit_beyond_the_limit_for_requests_is_refused_clearly() {
     assert_eq!(status, 413, "{text}");
 }
 
-#[test]
-fn changes_are_sent_as_they_happen() {
-    let server = TestServer::new("browse-changes", "");
-    let mut client = Client::connect(server.address);
-    client.create("/a", b"", 0);
+/// Returns the lines about changes below `/a`.
+fn changes(server: &TestServer) -> impl Iterator<Item = String> + use<> {
     let mut stream = TcpStream::connect(server.admin.expect("a port")).expect("it is open");
     stream
         .write_all(b"GET /api/changes?path=/a HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -355,6 +352,53 @@ fn changes_are_sent_as_they_happen() {
         .lines()
         .map(|line| line.expect("a line"));
     assert!(lines.any(|line| line.is_empty()), "the answer has a head");
+    lines
+}
+
+#[test]
+fn a_line_of_changes_names_few_long_paths() {
+    let server = TestServer::new("browse-long-changes", "");
+    let mut client = Client::connect(server.address);
+    client.create("/a", b"", 0);
+    let lines = changes(&server);
+    let names = (0..20).map(|number| format!("{number}{}", "n".repeat(100_000)));
+    client.create_all("/a", names);
+    let mut count = 0;
+    for line in lines.filter(|line| line.contains("changes")) {
+        assert!(line.len() < 500_000, "{}", line.len());
+        let line: Value = serde_json::from_str(&line).expect("JSON");
+        count += line["count"].as_u64().expect("a number");
+        if count == 20 {
+            return;
+        }
+    }
+    panic!("the stream has ended after {count} changes");
+}
+
+#[test]
+fn a_download_has_long_names_and_deep_paths_in_their_order() {
+    let server = TestServer::new("browse-long-export", "");
+    let mut client = Client::connect(server.address);
+    let mut paths = vec!["/a".to_owned()];
+    for number in 0..5 {
+        let top = format!("/a/{number}{}", "n".repeat(40_000));
+        paths.extend(["", "/x", "/x/y", "/z"].map(|below| format!("{top}{below}")));
+    }
+    paths.iter().for_each(|path| client.create(path, b"", 0));
+    let mut stream = TcpStream::connect(server.admin.expect("a port")).expect("it is open");
+    let request = b"GET /api/export?path=/a HTTP/1.0\r\nHost: x\r\n\r\n";
+    stream.write_all(request).expect("the request is taken");
+    let lines = BufReader::new(stream).lines().map(|it| it.expect("a line"));
+    let znodes = lines.filter_map(|line| serde_json::from_str::<Value>(&line).ok());
+    assert!(znodes.map(|znode| znode["path"].clone()).eq(paths));
+}
+
+#[test]
+fn changes_are_sent_as_they_happen() {
+    let server = TestServer::new("browse-changes", "");
+    let mut client = Client::connect(server.address);
+    client.create("/a", b"", 0);
+    let mut lines = changes(&server);
     client.create("/b", b"", 0);
     client.create("/a/b", b"", 0);
     let change = lines.find(|line| line.contains("changes"));

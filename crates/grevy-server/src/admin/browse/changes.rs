@@ -27,6 +27,8 @@ const PAUSE: Duration = Duration::from_millis(250);
 const MOST: usize = 100;
 /// Changes within a pause that are too many to watch, because each costs the server some work.
 const TOO_MANY: usize = 1000;
+/// Bytes of a path that count as one more change, for both limits.
+const LONG_PATH: usize = 4096;
 /// Longest time between two signs of life.
 const BEAT: Duration = Duration::from_secs(3);
 
@@ -70,7 +72,7 @@ async fn pass_on(
 ) {
     let mut beat = interval(BEAT.min(client.timeout / 3));
     let mut changes: Vec<Value> = Vec::new();
-    let (mut count, mut due) = (0, Instant::now());
+    let (mut count, mut weight, mut due) = (0, 0, Instant::now());
     loop {
         tokio::select! {
             () = lines.closed() => break,
@@ -81,7 +83,7 @@ async fn pass_on(
                 }
             }
             () = sleep_until(due), if count > 0 => {
-                let is_flood = count > TOO_MANY;
+                let is_flood = std::mem::take(&mut weight) > TOO_MANY;
                 let line = json!({
                     "changes": std::mem::take(&mut changes),
                     "count": std::mem::take(&mut count),
@@ -98,9 +100,10 @@ async fn pass_on(
                     due = Instant::now() + PAUSE;
                 }
                 count += 1;
-                if changes.len() < MOST {
+                if weight < MOST {
                     changes.push(change);
                 }
+                weight += 1 + frame.len() / LONG_PATH;
             }
         }
     }

@@ -101,6 +101,8 @@ struct Search<'w> {
     wanted: &'w Wanted,
     /// The first names behind the page before. One more than wanted tells whether there is another page.
     found: BTreeSet<Key>,
+    /// Bytes of these names.
+    bytes: usize,
     /// Names that have been looked at, those that fit the filter, and those of sequential children.
     searched: usize,
     matching: usize,
@@ -112,6 +114,7 @@ impl<'w> Search<'w> {
         Self {
             wanted,
             found: BTreeSet::new(),
+            bytes: 0,
             searched: 0,
             matching: 0,
             sequential: 0,
@@ -158,11 +161,20 @@ impl<'w> Search<'w> {
         if after.as_ref().is_none_or(is_behind)
             && (found.len() <= *most || found.last().is_some_and(is_before))
         {
-            found.insert((place, name.to_owned()));
-            if found.len() > most + 1 {
-                found.pop_last();
+            self.bytes += usize::from(found.insert((place, name.to_owned()))) * name.len();
+            while self.has_too_many()
+                && let Some((_, last)) = self.found.pop_last()
+            {
+                self.bytes -= last.len();
             }
         }
+    }
+
+    /// Whether neither of the last two names is on the page.
+    fn has_too_many(&self) -> bool {
+        let last_two = self.found.iter().rev().take(2).map(|(_, name)| name.len());
+        self.found.len() > self.wanted.most + 1
+            || self.bytes - last_two.sum::<usize>() >= PAGE_BYTES
     }
 }
 
@@ -242,6 +254,7 @@ mod tests {
             let mut search = Search::new(&wanted);
             (0..9).for_each(|n| search.look_at(&n.to_string().repeat(len)));
             assert_eq!(search.names().len(), expected, "{len}");
+            assert_eq!(search.found.len(), 9.min(expected + 1), "{len}");
         }
     }
 

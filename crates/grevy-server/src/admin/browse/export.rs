@@ -1,7 +1,7 @@
 //! Downloads of subtrees, as `grevy export` writes them, so that `grevy import` reads them.
 
 use super::super::{Admin, apart_in, body};
-use super::znode::list;
+use super::znode::{list, visible_acl};
 use super::{Refused, Visitor, check_data};
 use crate::parts::Parts;
 use axum::body::{Body, Bytes};
@@ -13,6 +13,7 @@ use axum::http::header::{
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use grevy_proto::Acl;
 use grevy_tree::{EphemeralType, Tree, Znode};
 use serde_json::{Map, Value};
 use std::collections::{BTreeSet, btree_set};
@@ -48,13 +49,13 @@ pub(super) async fn download(
     tokio::task::spawn_blocking(move || {
         let mut walk = Walk::new(&parts, &path);
         while !walk.is_over() {
-            let mut text = String::new();
+            let mut copies = Vec::new();
             let put = |znode: &Znode<'_>| {
-                let before = text.len();
-                text += &line(&parts, &visitor, znode);
-                text.len() - before
+                copies.push(Copied::of(&parts, &visitor, znode));
+                copies.last().map_or(0, Copied::bytes)
             };
             let read = walk.advance(&parts, &visitor, put);
+            let text: String = copies.into_iter().map(Copied::into_line).collect();
             let piece = match read {
                 Ok(()) => Ok(Bytes::from(text)),
                 Err(Refused(_, why)) => Err(io::Error::other(why)),
@@ -130,7 +131,10 @@ impl Walk {
             bytes += self.path.len();
             match self.ahead.pop() {
                 None => break,
-                Some(Step::List { end, names }) => steps += self.list(&tree, end, names),
+                Some(Step::List { end, names }) => {
+                    let (count, len) = self.list(&tree, end, names);
+                    (steps, bytes) = (steps + count, bytes + len);
+                }
                 Some(Step::Children { above, mut names }) => {
                     if let Some(name) = names.next() {
                         self.path.truncate(above);
@@ -161,14 +165,20 @@ impl Walk {
         Ok(())
     }
 
-    /// Collects the names of some children, the last ones first. Returns their number.
-    fn list(&mut self, tree: &Tree, end: usize, mut names: BTreeSet<String>) -> usize {
+    /// Collects the names of some children, the last ones first. Returns their number and their bytes.
+    fn list(&mut self, tree: &Tree, end: usize, mut names: BTreeSet<String>) -> (usize, usize) {
         let Some(znode) = tree.get(&self.path) else {
-            return 0;
+            return (0, 0);
         };
         let end = end.min(znode.child_count());
-        let start = end.saturating_sub(SLICE);
-        names.extend(znode.children_at(start..end).map(|it| it.name().to_owned()));
+        let (mut start, mut bytes) = (end, 0);
+        let mut children = znode.children_at(end.saturating_sub(SLICE)..end).rev();
+        while bytes < LONG
+            && let Some(child) = children.next()
+        {
+            names.insert(child.name().to_owned());
+            (start, bytes) = (start - 1, bytes + child.name().len());
+        }
         self.ahead.push(match start {
             0 => Step::Children {
                 above: self.path.trim_end_matches('/').len(),
@@ -176,29 +186,52 @@ impl Walk {
             },
             end => Step::List { end, names },
         });
-        end - start
+        (end - start, bytes)
     }
 }
 
-fn line(parts: &Parts, visitor: &Visitor, znode: &Znode<'_>) -> String {
-    let mut object = Map::new();
-    object.insert("path".to_owned(), znode.path().into());
-    match znode.data().map(|data| (data, str::from_utf8(data))) {
-        None => object.insert("data".to_owned(), Value::Null),
-        Some((_, Ok(text))) => object.insert("data".to_owned(), text.into()),
-        Some((data, Err(_))) => object.insert("dataBase64".to_owned(), BASE64.encode(data).into()),
-    };
-    let acl = parts
-        .node_config
-        .prepare
-        .schemes
-        .visible(znode.access(), &visitor.ids);
-    object.insert("acl".to_owned(), list(&acl.unwrap_or_default()));
-    // The number is needed only if creating the children does not lead to it.
-    let next = znode.persisted().cversion.cast_unsigned();
-    let is_other = u64::from(next) != znode.child_count() as u64;
-    if is_other || (znode.path() == "/" && next > 0) {
-        object.insert("nextSequence".to_owned(), next.into());
+/// A znode's copy, whose line is made after the tree is unlocked.
+struct Copied {
+    path: String,
+    data: Option<Vec<u8>>,
+    acl: Vec<Acl>,
+    next_sequence: Option<u32>,
+}
+
+impl Copied {
+    fn of(parts: &Parts, visitor: &Visitor, znode: &Znode<'_>) -> Self {
+        let path = znode.path();
+        // The number is needed only if creating the children does not lead to it.
+        let next = znode.persisted().cversion.cast_unsigned();
+        let is_other = u64::from(next) != znode.child_count() as u64;
+        Self {
+            next_sequence: (is_other || (path == "/" && next > 0)).then_some(next),
+            path,
+            data: znode.data().map(<[u8]>::to_vec),
+            acl: visible_acl(parts, visitor, znode),
+        }
     }
-    format!("{}\n", Value::Object(object))
+
+    fn bytes(&self) -> usize {
+        let names: usize = self.acl.iter().map(|it| it.id.id.len()).sum();
+        self.data.as_ref().map_or(0, Vec::len) + size_of_val(&*self.acl) + names
+    }
+
+    fn into_line(self) -> String {
+        let mut object = Map::new();
+        object.insert("path".to_owned(), self.path.into());
+        match self.data.map(String::from_utf8) {
+            None => object.insert("data".to_owned(), Value::Null),
+            Some(Ok(text)) => object.insert("data".to_owned(), text.into()),
+            Some(Err(other)) => object.insert(
+                "dataBase64".to_owned(),
+                BASE64.encode(other.as_bytes()).into(),
+            ),
+        };
+        object.insert("acl".to_owned(), list(&self.acl));
+        if let Some(next) = self.next_sequence {
+            object.insert("nextSequence".to_owned(), next.into());
+        }
+        format!("{}\n", Value::Object(object))
+    }
 }

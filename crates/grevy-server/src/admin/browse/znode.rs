@@ -52,18 +52,13 @@ pub(super) async fn data(
 }
 
 fn whole(parts: &Parts, visitor: &Visitor, path: &str) -> Result<Map<String, Value>, Refused> {
-    let (mut facts, data, len) = {
+    let (mut facts, acl, data, len) = {
         let tree = parts.tree.read();
         let znode = visitor.read(parts, &tree, path)?;
         let data = znode.data().filter(|_| shows_data(parts));
         let shown = data.map(|data| data[..data.len().min(MOST_DATA)].to_vec());
         let mut facts = metadata(&znode);
-        let acl = parts
-            .node_config
-            .prepare
-            .schemes
-            .visible(znode.access(), &visitor.ids);
-        let acl = acl.unwrap_or_default();
+        let acl = visible_acl(parts, visitor, &znode);
         let bits = [
             perms::CREATE,
             perms::DELETE,
@@ -76,14 +71,21 @@ fn whole(parts: &Parts, visitor: &Visitor, path: &str) -> Result<Map<String, Val
             .filter(|bit| visitor.may(parts, &znode, *bit));
         facts.insert("path".to_owned(), znode.path().into());
         facts.insert("descendants".to_owned(), znode.descendant_count().into());
-        facts.insert("acl".to_owned(), list(&acl));
         facts.insert("may".to_owned(), perms::letters(held.sum()).into());
-        (facts, shown, data.map_or(0, <[u8]>::len))
+        (facts, acl, shown, data.map_or(0, <[u8]>::len))
     };
+    facts.insert("acl".to_owned(), list(&acl));
     facts.insert("isComplete".to_owned(), (len <= MOST_DATA).into());
     let data = data.map(|data| BASE64.encode(data));
     facts.insert("dataBase64".to_owned(), data.into());
     Ok(facts)
+}
+
+/// Copies the access control list, as far as the visitor may see it.
+pub(super) fn visible_acl(parts: &Parts, visitor: &Visitor, znode: &Znode<'_>) -> Vec<Acl> {
+    let schemes = &parts.node_config.prepare.schemes;
+    let acl = schemes.visible(znode.access(), &visitor.ids);
+    acl.unwrap_or_default().into_owned()
 }
 
 /// Writes an access control list as texts such as `world:anyone:cdrwa`.
