@@ -14,6 +14,8 @@ use std::time::Duration;
 
 /// Most memory for lines that wait, in bytes.
 const ROOM: usize = 32 << 20;
+/// The part of it that long multis may fill. One client can send them faster than their lines are written.
+const ROOM_FOR_MULTIS: usize = ROOM / 4 * 3;
 /// Memory of the lines that are written at once, in bytes.
 const BATCH: usize = 64 << 10;
 /// Most lines that are written at once. Each may have some kilobytes.
@@ -74,7 +76,12 @@ impl Queue {
     pub fn push(&self, items: Vec<Item>) {
         let memory = memory(&items);
         let before = self.waiting.memory.fetch_add(memory, Ordering::Relaxed);
-        let sent = match before + memory > ROOM {
+        let has_multi = items.iter().any(|item| matches!(item, Item::Multi(_)));
+        let room = match has_multi && before > 0 {
+            true => ROOM_FOR_MULTIS,
+            false => ROOM,
+        };
+        let sent = match before + memory > room {
             true => Err(items),
             // Sending fails only after a panic of the thread.
             false => self.lines.send(items).map_err(|unsent| unsent.0),
