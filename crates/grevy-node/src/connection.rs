@@ -228,8 +228,9 @@ impl Connection {
     }
 
     /// Whether the client would resume its session after the end of this connection. ClickHouse never does.
+    /// A client with Kerberos may have no valid ticket by now.
     pub fn would_resume(&self) -> bool {
-        !self.is_clickhouse && self.speaks == SpokenDialect::ZooKeeper
+        !self.is_clickhouse && !matches!(self.sasl.as_deref(), Some(Exchange::Kerberos(_)))
     }
 
     /// How the server speaks with the client.

@@ -10,7 +10,7 @@ use crate::request::named_path;
 use crate::time::Time;
 use crate::watches::Watches;
 use alloc::vec::Vec;
-use grevy_proto::dialect::FEATURE_FLAGS;
+use grevy_proto::dialect::{API_VERSION, FEATURE_FLAGS};
 use grevy_proto::reply::{ReplyHeader, encode_reply};
 use grevy_proto::request::RequestHeader;
 use grevy_proto::{Decode, ErrorCode, OpCode, Reader, SessionId, Xid, Zxid};
@@ -235,6 +235,7 @@ impl Connection {
 
 /// Whether the record of a getData names the features of a ClickHouse Keeper, maybe below the client's root.
 fn asks_for_flags(record: &[u8]) -> bool {
-    let without_watch = record.split_last().map(|(_, rest)| rest);
-    without_watch.is_some_and(|path| path.ends_with(FEATURE_FLAGS.as_bytes()))
+    let without_watch = record.split_last().map_or(record, |(_, rest)| rest);
+    let names = |path: &str| without_watch.ends_with(path.as_bytes());
+    names(FEATURE_FLAGS) || names(API_VERSION)
 }

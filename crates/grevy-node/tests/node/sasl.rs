@@ -79,6 +79,7 @@ fn users_get_their_name_as_identity() {
         let (code, token) = log_in(&mut world, client, credentials);
         assert!(code == ErrorCode::Ok && token.is_some());
         assert_eq!(identities(&mut world, client), expected);
+        assert!(world.would_resume(client));
     }
 }
 
@@ -191,6 +192,7 @@ fn tickets_give_the_principal_as_identity() {
             }
         }
         assert_eq!(identities(&mut world, client), expected);
+        assert!(!world.would_resume(client));
     }
     // A client that speaks DIGEST-MD5.
     let (client, _) = world.connect();

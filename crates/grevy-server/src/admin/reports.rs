@@ -6,13 +6,14 @@
 use super::body::CHUNK;
 use super::reply::{self, Facts};
 use crate::budget::Budget;
+use crate::clients::hasty_line::LONG_WAIT;
 use axum::http::StatusCode;
 use axum::response::Response;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock, mpsc};
+use std::sync::{Arc, OnceLock, Weak, mpsc};
 use std::task::{Context, Poll};
 use std::thread;
 use std::time::Duration;
@@ -27,6 +28,8 @@ const PATIENCE: Duration = Duration::from_secs(5);
 pub(super) struct Reports {
     /// The turn to make a report, with the time when the last one was made.
     turn: Arc<Mutex<Instant>>,
+    /// The requests that wait for the turn, oldest first.
+    waiting: parking_lot::Mutex<Vec<Weak<()>>>,
     /// One permit for each free byte.
     room: Arc<Semaphore>,
     /// The thread that makes the reports, from the first one on. Each other thread would keep their memory in a heap of its own.
@@ -63,6 +66,7 @@ impl Default for Reports {
     fn default() -> Self {
         Self {
             turn: Arc::new(Mutex::new(Instant::now())),
+            waiting: parking_lot::Mutex::default(),
             room: Arc::new(Semaphore::new(Budget::default().reports())),
             maker: OnceLock::new(),
         }
@@ -119,9 +123,29 @@ impl Reports {
         result.await.ok()
     }
 
+    /// After a [long wait](crate::clients::hasty_line), leaves the turn to newer requests.
+    async fn await_turn(&self, asked: Instant) -> OwnedMutexGuard<Instant> {
+        let own = Arc::new(());
+        let is_there = |it: &Weak<()>| it.strong_count() > 0;
+        {
+            let mut waiting = self.waiting.lock();
+            waiting.retain(is_there);
+            waiting.push(Arc::downgrade(&own));
+        }
+        loop {
+            let turn = self.turn.clone().lock_owned().await;
+            let newest = self.waiting.lock().iter().rev().find_map(Weak::upgrade);
+            if asked.elapsed() < LONG_WAIT || newest.is_some_and(|it| Arc::ptr_eq(&it, &own)) {
+                return turn;
+            }
+            drop(turn);
+            tokio::task::yield_now().await;
+        }
+    }
+
     async fn take_turn(&self) -> Option<OwnedMutexGuard<Instant>> {
         let asked = Instant::now();
-        let turn = self.turn.clone().lock_owned().await;
+        let turn = self.await_turn(asked).await;
         // The reader of the last report gets the whole time, however long this request has waited for its turn.
         let deadline = asked.max(*turn) + PATIENCE;
         let room = timeout_at(deadline, self.room.acquire()).await;
@@ -138,6 +162,24 @@ mod tests {
             "text".to_owned(),
             "x".repeat(Budget::default().reports() / 2).into(),
         )])
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_newest_request_goes_first_only_after_a_long_wait() {
+        for (wait, expected) in [(LONG_WAIT / 2, [1, 2, 3]), (LONG_WAIT, [3, 2, 1])] {
+            let (reports, order) = (Reports::default(), parking_lot::Mutex::new(Vec::new()));
+            let ask = async |number| {
+                let _turn = reports.take_turn().await;
+                order.lock().push(number);
+            };
+            let first = reports.take_turn().await;
+            let report = async move {
+                tokio::time::sleep(wait).await;
+                drop(first);
+            };
+            tokio::join!(biased; ask(1), ask(2), ask(3), report);
+            assert_eq!(*order.lock(), expected);
+        }
     }
 
     #[tokio::test(start_paused = true)]

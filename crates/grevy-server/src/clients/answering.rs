@@ -5,12 +5,14 @@
 //! for long reports, or for a disk that hangs.
 
 use super::client::Client;
+use super::hasty_line::HastyLine;
 use super::word::{Cost, Word};
 use parking_lot::Mutex;
 use std::io;
-use std::sync::mpsc::{self, Sender};
+use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
+use std::time::Instant;
 use tracing::warn;
 
 /// The threads. Each starts with its first word.
@@ -25,28 +27,40 @@ pub struct Answering {
 #[derive(Debug)]
 struct Thread {
     /// Connections end after their time limit, and must not keep their sockets while the thread hangs.
-    asked: Sender<(Weak<Client>, Word)>,
+    asked: Sender<(Asked, Instant)>,
     handle: JoinHandle<()>,
+}
+
+type Asked = (Weak<Client>, Word);
+
+/// Answers words until nobody can ask any more.
+fn answer_all(words: &Receiver<(Asked, Instant)>) {
+    let mut line = HastyLine::default();
+    while let Ok((asked, came)) = words.recv() {
+        line.push(asked, came);
+        while let Some((client, word)) = line.pop(Instant::now(), |(it, _)| it.strong_count() == 0)
+        {
+            if let Some(client) = client.upgrade() {
+                client.answer_word(word);
+            }
+            words
+                .try_iter()
+                .for_each(|(asked, came)| line.push(asked, came));
+        }
+    }
 }
 
 impl Thread {
     fn start(name: &str) -> io::Result<Self> {
-        let (asked, words) = mpsc::channel::<(Weak<Client>, Word)>();
-        let answer_all = move || {
-            for (client, word) in words {
-                if let Some(client) = client.upgrade() {
-                    client.answer_word(word);
-                }
-            }
-        };
+        let (asked, words) = mpsc::channel();
         let handle = thread::Builder::new().name(name.to_owned());
-        let handle = handle.spawn(answer_all)?;
+        let handle = handle.spawn(move || answer_all(&words))?;
         Ok(Self { asked, handle })
     }
 }
 
 impl Answering {
-    /// Has a word answered, after all earlier ones of its thread.
+    /// Has a word answered. It waits in a [`HastyLine`] for its thread.
     pub(super) fn ask(&self, client: &Arc<Client>, word: Word) {
         let (mut thread, name) = match word.cost() {
             Cost::Short => (self.short.lock(), "words"),
@@ -62,7 +76,11 @@ impl Answering {
         }
         match &*thread {
             // Sending cannot fail: the thread ends only after this sender is gone.
-            Some(thread) => drop(thread.asked.send((Arc::downgrade(client), word))),
+            Some(thread) => drop(
+                thread
+                    .asked
+                    .send(((Arc::downgrade(client), word), Instant::now())),
+            ),
             None => client.answer_word(word),
         }
     }

@@ -1,20 +1,17 @@
 //! The line of TLS handshakes, and the threads that do their steps.
 //!
 //! A step takes milliseconds with an RSA key or a long list of revoked certificates. A worker would serve nobody meanwhile.
-//!
-//! Thousands of clients may come at once, and each gives up after some seconds. Served in their order, all would get
-//! their turn just before that. In a long line, the newest therefore go first.
+//! Thousands of clients may come at once, so their first steps wait in a [`HastyLine`].
 
 use super::client::Client;
+use super::hasty_line::HastyLine;
 use parking_lot::{Condvar, Mutex};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-/// The line is long if its oldest handshake has waited for this time.
-const LONG_WAIT: Duration = Duration::from_millis(250);
 /// Most later steps in a row while first ones wait. A client may send its last message in some pieces.
 const LATER_IN_A_ROW: u8 = 4;
 
@@ -91,8 +88,7 @@ impl Drop for Threads {
 /// Connections with a step to do. They may end while they wait.
 #[derive(Debug)]
 struct Line<T> {
-    /// First steps, each with the time when it came.
-    first: VecDeque<(Instant, Weak<T>)>,
+    first: HastyLine<Weak<T>>,
     later: VecDeque<Weak<T>>,
     later_in_a_row: u8,
     is_over: bool,
@@ -101,7 +97,7 @@ struct Line<T> {
 impl<T> Default for Line<T> {
     fn default() -> Self {
         Self {
-            first: VecDeque::new(),
+            first: HastyLine::default(),
             later: VecDeque::new(),
             later_in_a_row: 0,
             is_over: false,
@@ -113,17 +109,11 @@ impl<T> Line<T> {
     fn push(&mut self, client: Weak<T>, has_begun: bool, now: Instant) {
         match has_begun {
             true => self.later.push_back(client),
-            false => self.first.push_back((now, client)),
+            false => self.first.push(client, now),
         }
     }
 
     fn pop(&mut self, now: Instant) -> Option<Arc<T>> {
-        // In a lasting overload, the oldest never have a turn.
-        while let Some((_, client)) = self.first.front()
-            && client.strong_count() == 0
-        {
-            self.first.pop_front();
-        }
         std::iter::from_fn(|| self.take(now)).find_map(|client| client.upgrade())
     }
 
@@ -135,12 +125,7 @@ impl<T> Line<T> {
             return Some(client);
         }
         self.later_in_a_row = 0;
-        let (oldest, _) = self.first.front()?;
-        let next = match now.duration_since(*oldest) >= LONG_WAIT {
-            true => self.first.pop_back(),
-            false => self.first.pop_front(),
-        };
-        next.map(|(_, client)| client)
+        self.first.pop(now, |client| client.strong_count() == 0)
     }
 }
 
@@ -148,35 +133,14 @@ impl<T> Line<T> {
 mod tests {
     use super::*;
 
-    /// Returns the order of steps after this wait. Capital letters are later steps.
-    fn order(steps: &str, wait: Duration) -> String {
+    #[test]
+    fn handshakes_that_have_begun_go_first_but_not_for_ever() {
         let (mut line, now) = (Line::default(), Instant::now());
-        let steps: Vec<_> = steps.chars().map(Arc::new).collect();
+        let steps: Vec<_> = "abABCDEFGHIJ".chars().map(Arc::new).collect();
         for step in &steps {
             line.push(Arc::downgrade(step), step.is_uppercase(), now);
         }
-        std::iter::from_fn(|| line.pop(now + wait).as_deref().copied()).collect()
-    }
-
-    #[test]
-    fn handshakes_that_have_begun_go_first_but_not_for_ever() {
-        assert_eq!(order("abABCDEFGHIJ", Duration::ZERO), "ABCDaEFGHbIJ");
-    }
-
-    #[test]
-    fn the_newest_go_first_only_in_a_long_line() {
-        assert_eq!(order("abc", LONG_WAIT / 2), "abc");
-        assert_eq!(order("abc", LONG_WAIT), "cba");
-    }
-
-    #[test]
-    fn ended_connections_leave_a_line_that_stays_long() {
-        let (mut line, start) = (Line::default(), Instant::now());
-        let (old, new) = (Arc::new('a'), Arc::new('b'));
-        (0..100).for_each(|_| line.push(Weak::new(), false, start));
-        line.push(Arc::downgrade(&old), false, start);
-        line.push(Arc::downgrade(&new), false, start + LONG_WAIT);
-        assert_eq!(line.pop(start + LONG_WAIT), Some(new));
-        assert_eq!(line.first.len(), 1);
+        let order: String = std::iter::from_fn(|| line.pop(now).as_deref().copied()).collect();
+        assert_eq!(order, "ABCDaEFGHbIJ");
     }
 }

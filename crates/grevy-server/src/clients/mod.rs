@@ -13,6 +13,7 @@ mod equal_output;
 pub(crate) mod fair_line;
 pub mod farewells;
 mod handshakes;
+pub(crate) mod hasty_line;
 mod herd;
 pub mod intake;
 pub mod left_flags;

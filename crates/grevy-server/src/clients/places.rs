@@ -1,13 +1,12 @@
 //! Frees the places of dead connections when a limit on connections is reached.
 //!
 //! A firewall may forget connections, whose clients then come back. The old connections would fill the limit until
-//! their sessions have expired.
+//! their sessions have expired. A client that only stands still must keep its place, so its machine is asked first.
 
 use super::map::ClientMap;
 use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::net::IpAddr;
-use tracing::info;
 
 /// The addresses whose limits have refused connections lately; `None` for the limits on all.
 #[derive(Debug, Default)]
@@ -19,18 +18,18 @@ impl ClientMap {
         self.wanted.0.lock().insert(limited);
     }
 
-    /// Ends the dead connections whose places are wanted. Their sessions go on.
+    /// Has the dead connections ended whose places are wanted. Their sessions go on.
     pub(crate) fn make_room(&self) {
         let wanted = std::mem::take(&mut *self.wanted.0.lock());
         if wanted.is_empty() {
             return;
         }
         for client in self.all() {
-            let peer = client.peer();
-            let is_wanted = wanted.contains(&None) || wanted.contains(&Some(peer.ip()));
-            if is_wanted && !client.drops_stale_hello() && client.is_given_up() {
-                info!(%peer, "closing connection: its client has been silent for two thirds of its timeout, and another needs the place");
-                client.abort();
+            if (wanted.contains(&None) || wanted.contains(&Some(client.peer().ip())))
+                && !client.drops_stale_hello()
+                && let Some(silence) = client.long_silence()
+            {
+                client.probe_after(silence);
             }
         }
     }

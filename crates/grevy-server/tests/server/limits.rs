@@ -351,21 +351,29 @@ fn connections_of_one_address_are_counted() {
 }
 
 #[test]
-fn dead_connections_give_up_their_places_before_their_sessions_expire() {
+#[cfg(target_os = "linux")]
+fn dead_connections_give_up_their_places_and_those_of_stalled_clients_do_not() {
+    use socket2::{SockFilter, SockRef};
+    /// The filter's instruction `ret #0`.
+    const DROP_ALL: SockFilter = SockFilter::new(6, 0, 0, 0);
     for limit in ["maxClientCnxns", "maxCnxns"] {
         // Sessions expire on ticks, which leaves this test much time.
         let lines = format!("{limit}=2\ntickTime=600000\nminSessionTimeout=1000\n");
         let server = TestServer::new(&format!("dead-{limit}"), &lines);
-        let mut live = Client::connect_for(server.address, Duration::from_secs(600));
-        let mut dead = Client::connect_for(server.address, Duration::from_secs(1));
+        let connect = || Client::connect_for(server.address, Duration::from_secs(1));
+        let (mut stalled, mut dead) = (connect(), connect());
         dead.create("/lock", b"", 1);
-        let has_room = || {
+        let socket = SockRef::from(&dead.stream);
+        // The system sends no probes while an answer lacks its acknowledgement.
+        socket.set_tcp_quickack(true).expect("a socket");
+        socket.attach_filter(&[DROP_ALL]).expect("a socket");
+        let is_gone = || {
             drop(TcpStream::connect(server.address));
-            dead.stream.peek(&mut [0]).is_ok()
+            let all = server.parts.serving.clients.all();
+            all.iter().all(|it| it.peer() != dead.local_address())
         };
-        dead.stream.set_nonblocking(true).expect("a socket");
-        server.wait_until(has_room, "the dead connection ends");
-        assert_eq!(live.get("/lock"), ErrorCode::Ok);
+        server.wait_until(is_gone, "the dead connection ends");
+        assert_eq!(stalled.get("/lock"), ErrorCode::Ok);
     }
 }
 

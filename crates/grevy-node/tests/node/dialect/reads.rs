@@ -108,6 +108,7 @@ fn a_client_that_asks_for_the_flags_is_known_to_resume_no_session() {
     for (path, expected) in [
         ("/keeper", true),
         (FEATURE_FLAGS, false),
+        (API_VERSION, false),
         ("/root/keeper/feature_flags", false),
     ] {
         let (client, _) = world.connect();

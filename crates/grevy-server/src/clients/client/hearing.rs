@@ -7,6 +7,7 @@
 use super::{Client, Wire};
 use crate::clients::unsent::{since_arrival, since_delivery, unsent};
 use grevy_node::{CloseReason, Time};
+use socket2::{SockRef, TcpKeepalive};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -14,6 +15,9 @@ use std::time::Duration;
 pub(super) const CLOGGED: usize = 16 << 10;
 /// Largest error in the system's time of arrival: two of its slowest ticks.
 const COARSE: Duration = Duration::from_millis(20);
+/// Number of the system's probes that may go unanswered, and the shortest possible time between two.
+const PROBES: u32 = 2;
+const PROBE_PAUSE: Duration = Duration::from_secs(1);
 
 impl Client {
     /// The time at which the client's last frame was received or handled. A long one may be handled right now.
@@ -52,20 +56,25 @@ impl Client {
         heard
     }
 
-    /// Whether the client has been silent for two thirds of its session's timeout. Clients leave such a connection.
-    pub(in crate::clients) fn is_given_up(&self) -> bool {
-        let Some(wire) = self
-            .wire
-            .try_lock()
-            .filter(|it| it.conn.session().is_some())
-        else {
-            return false;
-        };
+    /// Returns two thirds of the session's timeout, if the client has been silent for longer. Most clients then try another connection.
+    pub(in crate::clients) fn long_silence(&self) -> Option<Duration> {
+        let wire = self.wire.try_lock()?;
+        wire.conn.session()?;
         let (last_bytes, patience) = (self.last_bytes(&wire), wire.conn.timeout() * 2 / 3);
         drop(wire);
         let now = self.shared.clock.time();
         // The first look needs no call of the system.
-        now - last_bytes > patience && now - self.heard() > patience
+        (now - last_bytes > patience && now - self.heard() > patience).then_some(patience)
+    }
+
+    /// Has the system probe the client's machine after each such `silence`. Without an answer, the connection ends.
+    pub(in crate::clients) fn probe_after(&self, silence: Duration) {
+        let probes = TcpKeepalive::new()
+            .with_time(silence.max(PROBE_PAUSE))
+            .with_interval(PROBE_PAUSE)
+            .with_retries(PROBES);
+        // After a refusal, the connection ends with its session.
+        let _ = SockRef::from(&self.socket).set_tcp_keepalive(&probes);
     }
 
     fn may_have_sent_after(&self, time: Time) -> bool {
