@@ -24,7 +24,7 @@ const MOST_KINDS: usize = 256;
 const LONGEST: usize = 4096;
 /// The module of the audit log, in which each line counts.
 pub const AUDIT: &str = "grevy_server::audit";
-/// The module that tells of refused clients. It folds its lines itself, by their addresses.
+/// The module that tells of refused clients. The module folds its own lines, by their addresses.
 const REFUSALS: &str = "grevy_server::clients::refusals";
 
 fn counts() -> MutexGuard<'static, Counts> {

@@ -123,7 +123,8 @@ impl Reports {
         result.await.ok()
     }
 
-    /// After a [long wait](crate::clients::hasty_line), leaves the turn to newer requests.
+    /// After a [long wait](crate::clients::hasty_line), leaves the turn to newer requests. A client that is still there after
+    /// [`PATIENCE`] has its turn in order.
     async fn await_turn(&self, asked: Instant) -> OwnedMutexGuard<Instant> {
         let own = Arc::new(());
         let is_there = |it: &Weak<()>| it.strong_count() > 0;
@@ -135,7 +136,9 @@ impl Reports {
         loop {
             let turn = self.turn.clone().lock_owned().await;
             let newest = self.waiting.lock().iter().rev().find_map(Weak::upgrade);
-            if asked.elapsed() < LONG_WAIT || newest.is_some_and(|it| Arc::ptr_eq(&it, &own)) {
+            if !(LONG_WAIT..PATIENCE).contains(&asked.elapsed())
+                || newest.is_some_and(|it| Arc::ptr_eq(&it, &own))
+            {
                 return turn;
             }
             drop(turn);
@@ -165,8 +168,12 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_newest_request_goes_first_only_after_a_long_wait() {
-        for (wait, expected) in [(LONG_WAIT / 2, [1, 2, 3]), (LONG_WAIT, [3, 2, 1])] {
+    async fn the_newest_request_goes_first_after_a_long_wait_but_not_for_ever() {
+        for (wait, expected) in [
+            (LONG_WAIT / 2, [1, 2, 3]),
+            (LONG_WAIT, [3, 2, 1]),
+            (PATIENCE, [1, 2, 3]),
+        ] {
             let (reports, order) = (Reports::default(), parking_lot::Mutex::new(Vec::new()));
             let ask = async |number| {
                 let _turn = reports.take_turn().await;

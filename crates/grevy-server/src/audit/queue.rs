@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// Most memory for lines that wait, in bytes.
 const ROOM: usize = 32 << 20;
-/// The part of it that long multis may fill. One client can send them faster than their lines are written.
+/// The part of [`ROOM`] that long multis may fill. One client can send them faster than their lines are written.
 const ROOM_FOR_MULTIS: usize = ROOM / 4 * 3;
 /// Memory of the lines that are written at once, in bytes.
 const BATCH: usize = 64 << 10;

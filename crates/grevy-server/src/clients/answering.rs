@@ -60,7 +60,7 @@ impl Thread {
 }
 
 impl Answering {
-    /// Has a word answered. It waits in a [`HastyLine`] for its thread.
+    /// Has a word answered. The word waits in a [`HastyLine`] for its thread.
     pub(super) fn ask(&self, client: &Arc<Client>, word: Word) {
         let (mut thread, name) = match word.cost() {
             Cost::Short => (self.short.lock(), "words"),

@@ -18,7 +18,7 @@ impl ClientMap {
         self.wanted.0.lock().insert(limited);
     }
 
-    /// Has the dead connections ended whose places are wanted. Their sessions go on.
+    /// Starts probes on silent connections whose places are wanted. Their sessions go on in any case.
     pub(crate) fn make_room(&self) {
         let wanted = std::mem::take(&mut *self.wanted.0.lock());
         if wanted.is_empty() {

@@ -32,7 +32,7 @@ impl<T: Copy + Default + Send> Looks<T> {
         }
     }
 
-    /// Returns the result of a new look. If that takes long, returns the last result, or else the default.
+    /// Returns the result of a new look. If the look takes long, returns the last result, or else the default.
     pub fn at(&'static self, directory: &Path) -> T {
         let mut known = self.known.lock();
         let own = known.entry(directory.to_owned()).or_default();

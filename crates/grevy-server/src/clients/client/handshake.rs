@@ -68,7 +68,7 @@ impl Client {
         self.resume();
     }
 
-    /// Ends the connection if its first step has waited long, and its client has hung up. Returns whether that is so.
+    /// Ends the connection if its first step has waited long, and its client has hung up. Returns whether the connection ends.
     pub(in crate::clients) fn drops_stale_hello(&self) -> bool {
         let waits =
             |wire: MutexGuard<'_, Wire>| wire.tls.as_ref().is_some_and(|it| !it.has_begun());

@@ -69,12 +69,19 @@ impl Client {
 
     /// Has the system probe the client's machine after each such `silence`. Without an answer, the connection ends.
     pub(in crate::clients) fn probe_after(&self, silence: Duration) {
-        let probes = TcpKeepalive::new()
-            .with_time(silence.max(PROBE_PAUSE))
+        let socket = SockRef::from(&self.socket);
+        let time = Duration::from_secs(silence.as_secs()).max(PROBE_PAUSE);
+        // Setting the time sends a probe at once. Repeating that would leave the client no time to answer.
+        if socket.tcp_keepalive_time().is_ok_and(|set| set == time) {
+            return;
+        }
+        let pace = TcpKeepalive::new()
             .with_interval(PROBE_PAUSE)
             .with_retries(PROBES);
         // After a refusal, the connection ends with its session.
-        let _ = SockRef::from(&self.socket).set_tcp_keepalive(&probes);
+        let _ = socket
+            .set_tcp_keepalive(&pace)
+            .and_then(|()| socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(time)));
     }
 
     fn may_have_sent_after(&self, time: Time) -> bool {
