@@ -5,6 +5,7 @@
 //! A leader finishes its proposed transactions. Learners send later requests to the next leader, so
 //! their clients notice only a pause. A learner finishes the requests of its own clients.
 
+use crate::clients::Clients;
 use crate::node::Node;
 use crate::output::{Output, Service};
 use crate::time::{Now, Time};
@@ -22,6 +23,16 @@ impl Node {
     /// Announces [`Node::begin_stop`]. No global session expires any more, because clients that are sent away cannot come back.
     pub fn announce_stop(&mut self) {
         self.will_stop = true;
+    }
+
+    /// Tells a learner's leader which sessions were heard since the last report. Their clients then have their whole
+    /// timeout to find another server. Call this just before [`Node::begin_stop`].
+    pub fn report_before_stop(&mut self, now: Now, clients: &impl Clients) {
+        if let Some(leader) = self.peer.leader_link() {
+            self.ping_overdue = now.time;
+            self.report_if_overdue(now, clients, leader);
+            self.follow_up(now);
+        }
     }
 
     /// Begins the orderly end. No frame of a client is handled any more. [`Output::Stopped`] comes

@@ -297,6 +297,7 @@ impl Server {
         port::remove_port_file_soon(config.clone()).await;
         parting::part(serving).await;
         let now = driver.clock.now();
+        driver.with_node(|node, clients| node.report_before_stop(now, clients));
         driver.with_node(|node, _| node.begin_stop(now));
         // The node has its own time limit; this one is for a log that hangs.
         let patience = config.timing.tick * 4 + Duration::from_secs(1);

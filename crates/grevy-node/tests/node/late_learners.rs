@@ -228,3 +228,19 @@ fn a_ping_that_a_silent_learner_has_not_reported_still_counts() {
     });
     assert_eq!(are_open, [[false, true], [false, true], [false, false]]);
 }
+
+#[test]
+fn a_learner_that_stops_in_order_reports_its_last_pings() {
+    let (mut cluster, [leader, at, _]) = started(|_| ());
+    let client = cluster.ask_with_timeout(at, SessionId::NONE, false, 30_000);
+    cluster.run_for(Duration::from_secs(10));
+    let session = cluster.session(at, client).unwrap();
+    cluster.request(at, client, OpCode::Ping, &[]);
+    cluster.disconnect(at, client);
+    cluster.begin_stop(at);
+    let is_open = [29, 4].map(|seconds| {
+        cluster.run_for(Duration::from_secs(seconds));
+        cluster.knows_session(leader, session)
+    });
+    assert_eq!(is_open, [true, false]);
+}

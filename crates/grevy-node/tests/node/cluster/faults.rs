@@ -28,7 +28,10 @@ impl Cluster {
 
     /// Tells the server to end in an orderly way.
     pub fn begin_stop(&mut self, at: usize) {
-        self.call(at, |node, now, _, _| node.begin_stop(now));
+        self.call(at, |node, now, _, clients| {
+            node.report_before_stop(now, clients);
+            node.begin_stop(now);
+        });
     }
 
     /// Makes all further writes of the server fail.
