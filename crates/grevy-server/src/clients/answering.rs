@@ -74,13 +74,10 @@ impl Answering {
             };
             *thread = Thread::start(name).inspect_err(tell).ok();
         }
+        let asked = (Arc::downgrade(client), word);
         match &*thread {
             // Sending cannot fail: the thread ends only after this sender is gone.
-            Some(thread) => drop(
-                thread
-                    .asked
-                    .send(((Arc::downgrade(client), word), Instant::now())),
-            ),
+            Some(thread) => drop(thread.asked.send((asked, Instant::now()))),
             None => client.answer_word(word),
         }
     }

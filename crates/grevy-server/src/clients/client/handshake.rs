@@ -20,6 +20,7 @@ pub(super) enum Step {
 }
 
 impl Step {
+    /// Bytes that the step takes up.
     pub fn memory(&self) -> usize {
         match self {
             Self::Due(bytes) | Self::Done(bytes) => bytes.capacity(),
