@@ -1,5 +1,6 @@
 """Heavy conditions: kill -9 under load, thousands of clients at once, and clients that disappear."""
 
+import json
 import os
 import random
 import resource
@@ -184,6 +185,8 @@ def test_server_works_without_new_threads(new_server):
         with Wire(server.port) as wire:
             wire.connect()
             wire.ok(Op.CREATE, records.create("/a"))
+        with urllib.request.urlopen(url.replace("monitor", "dirs"), timeout=10) as answer:
+            assert json.load(answer)["logdir_size"] > 0
     finally:
         for other in others:
             other.kill()

@@ -30,6 +30,8 @@ pub mod sockets;
 pub mod stats;
 pub mod storage;
 pub mod stranger;
+#[cfg(test)]
+mod test_tree;
 mod threads;
 mod time_slice;
 pub mod timer;

@@ -18,7 +18,7 @@ const FURTHER_LINES: u64 = 3;
 /// Words behind which a number makes another kind of line.
 const NAMING: [&str; 3] = ["server", "observer", "epoch"];
 const PERIOD: Duration = Duration::from_secs(60);
-/// Most kinds of lines that are counted. A further kind replaces one that has hardly come; without such a one, its lines are written.
+/// Most kinds of lines that are counted. Kinds that have come only once make room. Without any room, lines of further kinds are written.
 const MOST_KINDS: usize = 256;
 /// Longer lines are written, and not kept, in bytes.
 const LONGEST: usize = 4096;
@@ -195,11 +195,11 @@ mod tests {
     #[test]
     fn lines_about_different_files_are_all_written_and_take_bounded_memory() {
         let (mut counts, now) = (Counts(BTreeMap::new()), Instant::now());
-        for folder in 0..10 {
-            let line = |file| format!("/{folder}/log.{file} is damaged");
-            assert_eq!(written(&mut counts, now, line), 100);
-        }
-        assert!(counts.0.len() <= MOST_KINDS);
+        let kinds_after = |file| {
+            assert!(counts.is_news(Level::WARN, format!("/log.{file} is damaged"), now));
+            counts.0.len()
+        };
+        assert_eq!((0..1000).map(kinds_after).max(), Some(MOST_KINDS));
     }
 
     #[test]

@@ -39,12 +39,15 @@ impl<T: Copy + Default + Send> Looks<T> {
         if own.began.is_none() {
             own.began = self.begin(directory.to_owned());
         }
-        if let Some(began) = own.began {
-            let goes_on =
-                |known: &mut BTreeMap<PathBuf, Known<T>>| known[directory].began == Some(began);
-            self.changed
-                .wait_while_until(&mut known, goes_on, began + PATIENCE);
-        }
+        let Some(began) = own.began else {
+            // Without a thread, old values could hide a full disk for good.
+            drop(known);
+            return (self.look)(directory);
+        };
+        let goes_on =
+            |known: &mut BTreeMap<PathBuf, Known<T>>| known[directory].began == Some(began);
+        self.changed
+            .wait_while_until(&mut known, goes_on, began + PATIENCE);
         known[directory].last
     }
 

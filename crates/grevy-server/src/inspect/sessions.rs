@@ -136,39 +136,13 @@ pub fn wall_ms(at: Time, now: Now) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use grevy_proto::txn::{CreateKind, CreateTxn, Txn, TxnHeader};
-    use grevy_proto::{Acl, Xid, Zxid};
-    use grevy_tree::TreeConfig;
+    use crate::test_tree::{create, tree_of};
 
     #[test]
     fn ephemeral_znodes_count_with_their_whole_paths() {
-        let mut tree = Tree::new(TreeConfig {
-            hash_seed: 1,
-            extended_types: false,
-            emulate_353_ttl: false,
-            digest: false,
-        });
         let parent = format!("/{}", "p".repeat(100_000));
-        let children = (0..10).map(|number| format!("{parent}/{number}"));
-        for (path, zxid) in [parent.clone()].into_iter().chain(children).zip(1..) {
-            let create = Txn::Create(CreateTxn {
-                path: path.into(),
-                data: None,
-                acl: vec![Acl::OPEN],
-                kind: CreateKind::Plain {
-                    ephemeral: zxid > 1,
-                },
-                parent_cversion: -1,
-            });
-            let header = TxnHeader {
-                session: SessionId(1),
-                cxid: Xid(1),
-                zxid: Zxid(zxid),
-                time: 1,
-                op: create.op().wire(),
-            };
-            tree.apply(&header, &create, &mut |_| {});
-        }
+        let mut tree = tree_of(&[(&parent, b"")]);
+        (0..10).for_each(|number| create(&mut tree, &format!("{parent}/{number}"), b"", true));
         assert_eq!(check_room(&tree, 4 << 20), Ok(()));
         let refusal = check_room(&tree, 1 << 20).unwrap_err().to_string();
         assert!(refusal.contains("about 2 MiB"), "{refusal}");

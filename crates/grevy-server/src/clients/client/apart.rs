@@ -240,43 +240,15 @@ impl Client {
 mod tests {
     use super::super::frames::HEADER;
     use super::*;
+    use crate::test_tree::tree_of;
     use grevy_node::{ClientId, NodeConfig};
     use grevy_proto::dialect::Recursive;
     use grevy_proto::multi::{MultiOp, encode_multi};
     use grevy_proto::request::{Create, Read};
-    use grevy_proto::txn::{CreateKind, CreateTxn, Txn, TxnHeader};
-    use grevy_proto::{Acl, Encode as _, Id, Xid, Zxid};
-    use grevy_tree::{TreeConfig, WatchTable};
+    use grevy_proto::{Acl, Encode as _, Id};
+    use grevy_tree::WatchTable;
     use std::cell::RefCell;
     use std::net::{IpAddr, Ipv4Addr};
-
-    /// Returns a tree with these znodes and their data.
-    fn tree_of(znodes: &[(&str, &[u8])]) -> Tree {
-        let mut tree = Tree::new(TreeConfig {
-            hash_seed: 1,
-            extended_types: false,
-            emulate_353_ttl: false,
-            digest: false,
-        });
-        for (&(path, data), zxid) in znodes.iter().zip(1..) {
-            let create = Txn::Create(CreateTxn {
-                path: path.into(),
-                data: Some(data.into()),
-                acl: vec![Acl::OPEN],
-                kind: CreateKind::Plain { ephemeral: false },
-                parent_cversion: -1,
-            });
-            let header = TxnHeader {
-                session: SessionId(1),
-                cxid: Xid(1),
-                zxid: Zxid(zxid),
-                time: 1,
-                op: create.op().wire(),
-            };
-            tree.apply(&header, &create, &mut |_| {});
-        }
-        tree
-    }
 
     #[test]
     fn deletions_of_subtrees_count_up_to_their_limit_alone_and_in_a_multi() {
