@@ -502,3 +502,27 @@ fn change_of_a_deep_znode() {
         },
     );
 }
+
+/// The hash of the tree's other tables gives these addresses the same value, whatever its seed.
+#[test]
+fn create_with_many_ipv6_addresses_that_end_alike() {
+    check(
+        |size| {
+            let entry = |n| Acl {
+                perms: perms::ALL,
+                id: Id::new("ip", format!("{n:x}::dd50:7cc9:b729:acc0")),
+            };
+            let create = Create {
+                path: "/b".into(),
+                data: None,
+                acl: (0..size).map(entry).collect(),
+                flags: 0,
+            };
+            let (world, client) = with_children(0, 0);
+            (world, (client, create))
+        },
+        |world, (client, create)| {
+            finish(world, client, OpCode::Create, &create);
+        },
+    );
+}

@@ -3,13 +3,14 @@
 
 use super::ip::{Network, parse_address};
 use alloc::borrow::Cow;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::hash::BuildHasher;
 use core::ops::Deref;
 use foldhash::quality::FixedState;
 use grevy_proto::acl::perms;
 use grevy_proto::{Acl, Id};
-use hashbrown::{HashMap, HashTable};
+use hashbrown::HashTable;
 
 /// Memory that one entry takes up with its place in the index, without its names, in bytes.
 const ENTRY: usize = 128;
@@ -52,7 +53,8 @@ pub(super) struct Index {
     hasher: FixedState,
     /// Places in the list, each with all permissions of the identity that is first there.
     ids: HashTable<(usize, i32)>,
-    networks: HashMap<Network, i32, FixedState>,
+    /// A sorted map, because the hasher gives some sets of IPv6 addresses one value with every seed.
+    networks: BTreeMap<Network, i32>,
     /// Numbers of leading bits that these networks have, each once.
     widths: Vec<u32>,
     /// The permissions of all SASL users together.
@@ -144,7 +146,7 @@ impl Index {
         let networks = entries.iter().filter(|acl| acl.id.scheme == "ip").count();
         let mut index = Self {
             ids: HashTable::with_capacity(entries.len() - networks),
-            networks: HashMap::with_capacity_and_hasher(networks, hasher.clone()),
+            networks: BTreeMap::new(),
             widths: Vec::new(),
             any_sasl_user: 0,
             hasher,
