@@ -21,6 +21,8 @@ use grevy_tree::watch::{WatchMode, WatchTable, WatcherId};
 
 /// Most bytes of events that one search keeps. Clients that missed the same event share it.
 const ALL_EVENTS: usize = 32 << 20;
+/// The part of these bytes that only clients with few events get.
+const RESERVE: usize = ALL_EVENTS / 4;
 /// Bytes of an event's frame without the path.
 const FRAME: usize = 36;
 
@@ -78,6 +80,25 @@ struct Seeker {
     ask: Ask,
     /// The events so far; `None` if the answer will be that nothing is known.
     events: Option<Vec<Arc<PastEvent>>>,
+    /// Bytes of the search's room that these events have cost.
+    spent: usize,
+}
+
+impl Seeker {
+    /// Drops the events so far. Returns the bytes that become free.
+    fn give_up(&mut self) -> usize {
+        let events = self.events.take().into_iter().flatten();
+        let freed = events.map(|event| cost_of(&event.path, Arc::strong_count(&event) > 1));
+        freed.sum()
+    }
+}
+
+/// Bytes that one client's event takes up, about.
+fn cost_of(path: &str, is_shared: bool) -> usize {
+    match is_shared {
+        true => size_of::<usize>(),
+        false => 2 * (path.len() + FRAME),
+    }
 }
 
 impl Search {
@@ -90,7 +111,11 @@ impl Search {
                 watches.add(WatcherId(place as u32), path, *mode);
             }
         }
-        let seekers = asks.into_iter().map(|ask| Seeker { ask, events: None });
+        let seekers = asks.into_iter().map(|ask| Seeker {
+            ask,
+            events: None,
+            spent: 0,
+        });
         Self {
             seekers: seekers.collect(),
             next: 0,
@@ -135,6 +160,7 @@ impl Search {
             room,
             ..
         } = self;
+        let (share, mut failed) = (RESERVE / seekers.len(), Vec::new());
         changes_of(&txn, &mut |kind, path| {
             let mut shared: Option<Arc<PastEvent>> = None;
             watches.trigger(kind, path, &mut |watcher, kind, path| {
@@ -148,9 +174,12 @@ impl Search {
                 let is_same = |event: &&Arc<PastEvent>| event.kind == kind;
                 let len = path.len() + FRAME;
                 let known = shared.as_ref().filter(is_same).cloned();
-                let cost = if known.is_some() { 8 } else { 2 * len };
-                if len > seeker.ask.room || cost > *room {
-                    seeker.events = None;
+                let cost = cost_of(path, known.is_some());
+                seeker.spent += cost;
+                let reserved = if seeker.spent > share { RESERVE } else { 0 };
+                if len > seeker.ask.room || cost + reserved > *room {
+                    *room += seeker.give_up();
+                    failed.push(watcher);
                     return;
                 }
                 *room -= cost;
@@ -166,6 +195,7 @@ impl Search {
                 events.push(event.clone());
                 shared = Some(event);
             });
+            failed.drain(..).for_each(|it| watches.remove_watcher(it));
             number += 1;
         });
     }
@@ -183,7 +213,7 @@ impl Search {
         let answers = self
             .seekers
             .into_iter()
-            .map(|Seeker { ask, events }| Found {
+            .map(|Seeker { ask, events, .. }| Found {
                 client: ask.client,
                 events: events.filter(|_| last >= Some(ask.until)),
             });
@@ -277,6 +307,22 @@ mod tests {
         assert_eq!(search(first.take_unreached()), [(1, Some("8#0/a".into()))]);
         let (client, events) = (ClientId(2), None);
         assert_eq!(first.finish(), [Found { client, events }]);
+    }
+
+    #[test]
+    fn clients_that_missed_much_leave_room_for_one_that_missed_little() {
+        let path = |client: i64| format!("/{client}-{}", "x".repeat(10_000));
+        let asks = (0..=40).map(|it| ask(it, 0, 4000, &path(it.into()), 1 << 20));
+        let mut search = Search::new(asks.collect(), 1);
+        for zxid in 1..=4000 {
+            let client = if zxid % 500 == 0 { 40 } else { zxid % 40 };
+            search.take(Zxid(zxid), &entry(zxid, &set(&path(client))));
+        }
+        let found = search.finish();
+        assert_eq!(found[40].events.as_ref().map(Vec::len), Some(8));
+        let all = found.iter().flat_map(|it| it.events.iter().flatten());
+        let bytes: usize = all.map(|event| 2 * event.path.len()).sum();
+        assert!((ALL_EVENTS / 2..=ALL_EVENTS).contains(&bytes), "{bytes}");
     }
 
     #[test]

@@ -10,12 +10,13 @@
 
 use crate::change::ChangeKind;
 use crate::permission::{AccessList, OPEN};
-use alloc::collections::VecDeque;
+use alloc::collections::btree_map::Entry;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use grevy_proto::Zxid;
 use grevy_proto::txn::Txn;
 
-/// Most changes to note. Each takes 40 bytes.
+/// Most changes to note. Each takes 32 bytes.
 const NOTES: usize = 1 << 16;
 /// Most bytes of noted lists, by default. Lists of deleted znodes would be gone without the notes.
 const LIST_BYTES: usize = 64 << 20;
@@ -31,7 +32,9 @@ pub struct Hindsight {
     /// Notes in the order of the changes.
     notes: VecDeque<Note>,
     most: usize,
-    /// Bytes of the lists in the notes, and their limit.
+    /// How often the notes have each list, by the list's address.
+    uses: BTreeMap<usize, u32>,
+    /// Bytes of these lists, and their limit.
     list_bytes: usize,
     pub(crate) most_list_bytes: usize,
 }
@@ -42,8 +45,12 @@ struct Note {
     at: (Zxid, u32),
     list: Option<Arc<AccessList>>,
     parent_list: Option<Arc<AccessList>>,
-    /// Bytes of the lists that the note before this one did not have.
-    list_bytes: usize,
+}
+
+impl Note {
+    fn lists(&self) -> impl Iterator<Item = &Arc<AccessList>> {
+        self.list.iter().chain(&self.parent_list)
+    }
 }
 
 impl Hindsight {
@@ -53,6 +60,7 @@ impl Hindsight {
             latest: (Zxid::ZERO, 0),
             notes: VecDeque::new(),
             most: NOTES,
+            uses: BTreeMap::new(),
             list_bytes: 0,
             most_list_bytes: LIST_BYTES,
         }
@@ -94,39 +102,37 @@ impl Hindsight {
         if list.is_none() && parent_list.is_none() {
             return;
         }
-        let list_bytes = self.added_by(list) + self.added_by(parent_list);
-        while (self.notes.len() >= self.most || self.list_bytes + list_bytes > self.most_list_bytes)
+        let note = Note {
+            at,
+            list: list.cloned(),
+            parent_list: parent_list.cloned(),
+        };
+        for list in note.lists() {
+            let uses = self.uses.entry(Arc::as_ptr(list).addr()).or_default();
+            if *uses == 0 {
+                self.list_bytes += list.size();
+            }
+            *uses += 1;
+        }
+        while (self.notes.len() >= self.most || self.list_bytes > self.most_list_bytes)
             && let Some(oldest) = self.drop_oldest()
         {
             self.since = self.since.max(oldest);
         }
-        self.list_bytes += list_bytes;
-        self.notes.push_back(Note {
-            list_bytes,
-            at,
-            list: list.cloned(),
-            parent_list: parent_list.cloned(),
-        });
-    }
-
-    /// Bytes that a list takes up in the next note: none if the last note has the same list.
-    fn added_by(&self, list: Option<&Arc<AccessList>>) -> usize {
-        let Some(list) = list else {
-            return 0;
-        };
-        let is_it = |other: &Option<Arc<AccessList>>| {
-            other.as_ref().is_some_and(|other| Arc::ptr_eq(other, list))
-        };
-        let last = self.notes.back();
-        match last.is_some_and(|last| is_it(&last.list) || is_it(&last.parent_list)) {
-            true => 0,
-            false => list.size(),
-        }
+        self.notes.push_back(note);
     }
 
     fn drop_oldest(&mut self) -> Option<Zxid> {
         let note = self.notes.pop_front()?;
-        self.list_bytes -= note.list_bytes;
+        for list in note.lists() {
+            if let Entry::Occupied(mut uses) = self.uses.entry(Arc::as_ptr(list).addr()) {
+                *uses.get_mut() -= 1;
+                if *uses.get() == 0 {
+                    uses.remove();
+                    self.list_bytes -= list.size();
+                }
+            }
+        }
         Some(note.at.0)
     }
 
@@ -171,6 +177,15 @@ mod tests {
     use alloc::vec;
     use grevy_proto::{Acl, Id};
 
+    fn long() -> Arc<AccessList> {
+        let name = "x".repeat(LIST_BYTES / 4);
+        let entries = vec![Acl {
+            perms: 31,
+            id: Id::new("digest", name),
+        }];
+        Arc::new(AccessList::new(entries, 1))
+    }
+
     #[test]
     fn notes_reach_back_as_far_as_there_is_room() {
         let mut hindsight = Hindsight {
@@ -195,14 +210,6 @@ mod tests {
     #[test]
     fn notes_of_very_long_lists_reach_back_less_far() {
         let mut hindsight = Hindsight::new();
-        let long = || {
-            let name = "x".repeat(LIST_BYTES / 4);
-            let entries = vec![Acl {
-                perms: 31,
-                id: Id::new("digest", name),
-            }];
-            Arc::new(AccessList::new(entries, 1))
-        };
         let shared = long();
         for zxid in 1..=10 {
             hindsight.begin(Zxid(zxid));
@@ -215,6 +222,19 @@ mod tests {
         }
         assert_eq!(hindsight.notes.len(), 3);
         assert!(hindsight.reaches(Zxid(17)) && !hindsight.reaches(Zxid(16)));
+    }
+
+    #[test]
+    fn lists_that_take_turns_count_once_each() {
+        let mut hindsight = Hindsight::new();
+        let lists = [(); 2].map(|()| long());
+        for zxid in 1..=10 {
+            hindsight.begin(Zxid(zxid));
+            hindsight.note(Some(&lists[zxid as usize % 2]), None);
+        }
+        assert!(hindsight.reaches(Zxid(0)));
+        hindsight.forget(Zxid(9));
+        assert_eq!(hindsight.list_bytes, lists[0].size());
     }
 
     #[test]
