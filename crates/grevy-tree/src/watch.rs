@@ -166,7 +166,11 @@ impl WatchTable {
 
     /// Sets a watch. Returns `false` if it was already set.
     pub fn add(&mut self, watcher: WatcherId, path: &str, mode: WatchMode) -> bool {
-        let id = self.paths.intern(path);
+        let owner = || match self.watchers.get(&watcher) {
+            Some(watched) if watched.share.paths >= pages::PAGE => pages::Owner::Large,
+            _ => pages::Owner::Small,
+        };
+        let id = self.paths.intern(path, owner);
         let watches = self.paths.watches_mut(id);
         let old = watches.get(watcher);
         let new = old | mode.bits();

@@ -7,6 +7,8 @@ use alloc::boxed::Box;
 
 /// Watches to remove in one call.
 const AT_ONCE: usize = 256;
+/// Bytes of paths after which a call ends. Each recursive watch's path is hashed name by name.
+const TEXT_AT_ONCE: usize = 64 << 10;
 
 /// The watches that a closed connection still has.
 pub struct Leaving {
@@ -22,7 +24,7 @@ pub struct Leaving {
 impl Leaving {
     /// Whether removing all of them takes so long that others notice, if many clients leave at the same time.
     pub fn takes_long(&self) -> bool {
-        self.left > AT_ONCE / 8
+        self.left > AT_ONCE / 8 || self.bytes > TEXT_AT_ONCE
     }
 }
 
@@ -42,15 +44,20 @@ impl WatchTable {
 
     /// Removes some watches of a closed connection. Returns whether there are more.
     pub fn forget_some(&mut self, leaving: &mut Leaving) -> bool {
+        let mut text = 0;
         for id in leaving.ids.by_ref().take(AT_ONCE) {
             leaving.left -= 1;
             // A watch may have fired meanwhile, and its path be gone.
             let watches = self.paths.watches_if_any(id);
             let old = watches.map_or(0, |watches| watches.get(leaving.watcher));
             if old != 0 {
+                text += self.paths.path(id).len();
                 self.paths.watches_mut(id).set(leaving.watcher, 0);
                 self.account(id, old, 0);
                 self.paths.free_if_unwatched(id);
+            }
+            if text >= TEXT_AT_ONCE {
+                break;
             }
         }
         if leaving.left == 0 {

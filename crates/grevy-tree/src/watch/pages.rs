@@ -1,7 +1,8 @@
 //! Stores watched paths by number.
 //!
 //! A client may set millions of watches and leave. Allocators keep the memory of small blocks, so paths share large
-//! ones: pages. A new path goes to the first page with room, and an empty page is freed.
+//! ones: pages. A new path goes to the first page with room, and an empty page is freed. Large watchers have
+//! pages of their own, so that the few paths of others do not keep these.
 
 use super::LONG_PATH;
 use super::watches::Watches;
@@ -12,7 +13,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 /// Number of paths in a page. About 8 KiB of a freed page stay with the process, and tidying one copies up to 2 MiB.
-const PAGE: usize = 2048;
+pub(super) const PAGE: usize = 2048;
 /// Least room for the paths of a page, in bytes.
 const TEXT: usize = 32 * PAGE;
 /// Bytes of removed paths that a page may keep, besides half as many as its present paths have.
@@ -27,6 +28,14 @@ impl PathId {
     fn split(self) -> (usize, usize) {
         (self.0 as usize / PAGE, self.0 as usize % PAGE)
     }
+}
+
+/// The size of the watcher that adds a path.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Owner {
+    Small,
+    /// The watcher has a page's worth of paths already.
+    Large,
 }
 
 /// The facts about a watched path.
@@ -50,6 +59,7 @@ impl Entry {
 }
 
 struct Page {
+    owner: Owner,
     entries: Box<[Entry]>,
     /// One bit for each entry in use.
     used: [u64; PAGE / 64],
@@ -64,6 +74,7 @@ struct Page {
 impl Page {
     fn new() -> Box<Self> {
         Box::new(Self {
+            owner: Owner::Small,
             entries: (0..PAGE).map(|_| Entry::default()).collect(),
             used: [0; PAGE / 64],
             len: 0,
@@ -102,8 +113,10 @@ impl Page {
 #[derive(Default)]
 pub(super) struct Pages {
     pages: Vec<Option<Box<Page>>>,
-    /// The pages that are not full, or missing.
-    with_room: BTreeSet<usize>,
+    /// The pages that are not full, for each kind of [`Owner`].
+    with_room: [BTreeSet<usize>; 2],
+    /// The numbers without a page.
+    missing: BTreeSet<usize>,
     /// An empty page, so that a path that comes and goes does not cost a new one each time.
     spare: Option<Box<Page>>,
     /// The [long](LONG_PATH) paths. Tidying a page would take long with them.
@@ -114,14 +127,19 @@ pub(super) struct Pages {
 
 impl Pages {
     /// Adds a path without watches.
-    pub(super) fn insert(&mut self, path: &str, hash: u32) -> PathId {
-        let number = self.with_room.first().copied().unwrap_or_else(|| {
-            self.with_room.insert(self.pages.len());
-            self.pages.push(None);
-            self.pages.len() - 1
+    pub(super) fn insert(&mut self, path: &str, hash: u32, owner: Owner) -> PathId {
+        let with_room = &mut self.with_room[owner as usize];
+        let number = with_room.first().copied().unwrap_or_else(|| {
+            let number = self.missing.pop_first().unwrap_or_else(|| {
+                self.pages.push(None);
+                self.pages.len() - 1
+            });
+            with_room.insert(number);
+            number
         });
         let new = || self.spare.take().unwrap_or_else(Page::new);
         let page = self.pages[number].get_or_insert_with(new);
+        page.owner = owner;
         let at = page.first_free().expect("the page has room");
         page.used[at / 64] |= 1 << (at % 64);
         let id = PathId((number * PAGE + at) as u32);
@@ -135,7 +153,7 @@ impl Pages {
         }
         page.len += 1;
         if page.len == PAGE {
-            self.with_room.remove(&number);
+            with_room.remove(&number);
         }
         self.len += 1;
         self.text_len += path.len();
@@ -148,8 +166,9 @@ impl Pages {
         self.text_len -= self.path(id).len();
         let (number, at) = id.split();
         let page = self.pages[number].as_mut().expect("the path is stored");
+        let with_room = &mut self.with_room[page.owner as usize];
         if page.len == PAGE {
-            self.with_room.insert(number);
+            with_room.insert(number);
         }
         page.len -= 1;
         page.used[at / 64] &= !(1 << (at % 64));
@@ -160,6 +179,8 @@ impl Pages {
         }
         page.tidy();
         if page.len == 0 {
+            with_room.remove(&number);
+            self.missing.insert(number);
             self.spare = self.pages[number].take();
         }
     }
@@ -210,6 +231,14 @@ impl Pages {
     pub(super) fn text_len(&self) -> usize {
         self.text_len
     }
+
+    /// The memory of all pages, in bytes.
+    #[cfg(test)]
+    pub(super) fn allocated(&self) -> usize {
+        let of_page = |page: &Page| size_of_val(&*page.entries) + page.text.capacity();
+        let all = self.pages.iter().chain([&self.spare]).flatten();
+        all.map(|page| of_page(page)).sum()
+    }
 }
 
 #[cfg(test)]
@@ -218,24 +247,18 @@ mod tests {
     use alloc::format;
     use proptest::prelude::*;
 
-    fn allocated(pages: &Pages) -> usize {
-        let of_page = |page: &Page| size_of_val(&*page.entries) + page.text.capacity();
-        let all = pages.pages.iter().chain([&pages.spare]).flatten();
-        all.map(|page| of_page(page)).sum()
-    }
-
     #[test]
     fn the_memory_of_removed_paths_is_freed_between_others() {
         let mut pages = Pages::default();
-        let insert = |number| pages.insert(&format!("/{number:01000}"), 0);
+        let insert = |number| pages.insert(&format!("/{number:01000}"), 0, Owner::Small);
         let ids: Vec<_> = (0..20 * PAGE).map(insert).collect();
-        assert!(allocated(&pages) > 40_000_000);
+        assert!(pages.allocated() > 40_000_000);
         let kept = [ids[0], ids[10 * PAGE]];
         let others = ids.iter().filter(|id| !kept.contains(id));
         others.for_each(|id| pages.remove(*id));
-        assert!(allocated(&pages) < 700_000, "{}", allocated(&pages));
+        assert!(pages.allocated() < 700_000, "{}", pages.allocated());
         assert_eq!(pages.path(kept[1]), format!("/{:01000}", 10 * PAGE));
-        assert_eq!(pages.insert("/next", 0), PathId(1));
+        assert_eq!(pages.insert("/next", 0, Owner::Small), PathId(1));
     }
 
     proptest! {
@@ -249,7 +272,8 @@ mod tests {
                 // Fills more than a page, and then empties it.
                 if choice < if step < 5000 { 4 } else { 1 } {
                     let path = format!("é{step}").repeat(len / 6);
-                    model.push((pages.insert(&path, 0), path));
+                    let owner = [Owner::Small, Owner::Large][usize::from(len % 8 > 0)];
+                    model.push((pages.insert(&path, 0, owner), path));
                 } else if !model.is_empty() {
                     let (id, path) = model.swap_remove(len % model.len());
                     prop_assert_eq!(pages.path(id), path);

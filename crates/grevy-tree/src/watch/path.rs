@@ -1,7 +1,7 @@
 //! Finds watched paths, each stored once with its watches.
 
 use super::memory::PATH;
-use super::pages::{Pages, PathId};
+use super::pages::{Owner, Pages, PathId};
 use super::watches::Watches;
 use crate::index::{Index, shorten};
 use core::hash::{BuildHasher, Hasher};
@@ -42,12 +42,12 @@ impl Paths {
     }
 
     /// Returns the path's number. A new path has no watches yet; the caller must add one.
-    pub(super) fn intern(&mut self, path: &str) -> PathId {
+    pub(super) fn intern(&mut self, path: &str, owner: impl FnOnce() -> Owner) -> PathId {
         let hash = self.hash(path);
         if let Some(id) = self.find_hashed(hash, path) {
             return id;
         }
-        let id = self.pages.insert(path, hash);
+        let id = self.pages.insert(path, hash, owner());
         self.index.insert(hash, id.0);
         id
     }
@@ -124,6 +124,12 @@ impl Paths {
     /// The bytes that the paths take up, about.
     pub(super) fn bytes(&self) -> usize {
         self.pages.len() * PATH + self.pages.text_len()
+    }
+
+    /// The memory of the pages, in bytes.
+    #[cfg(test)]
+    pub(super) fn allocated(&self) -> usize {
+        self.pages.allocated()
     }
 
     /// All watched paths, in arbitrary order.

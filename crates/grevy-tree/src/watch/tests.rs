@@ -510,3 +510,31 @@ fn one_watcher_among_a_crowd_of_another_kind_is_examined_alone() {
         assert_eq!((&told[..], table.examined()), (&[A][..], 1), "{one}");
     }
 }
+
+#[test]
+fn a_few_very_long_paths_are_forgotten_one_by_one() {
+    let mut table = WatchTable::new(7);
+    for number in 0..3 {
+        let path = format!("/{number}").repeat(50_000);
+        table.add(A, &path, WatchMode::PersistentRecursive);
+    }
+    let mut leaving = table.leave(A).expect("there are watches");
+    assert!(leaving.takes_long());
+    let has_more = [(); 3].map(|()| table.forget_some(&mut leaving));
+    assert_eq!((has_more, table.count()), ([true, true, false], 0));
+}
+
+#[test]
+fn small_watchers_keep_no_memory_of_a_large_one_that_has_left() {
+    let mut table = WatchTable::new(7);
+    for number in 0..100_000 {
+        table.add(A, &format!("/large/{number}"), WatchMode::Data);
+        if number % 2000 == 0 {
+            let small = WatcherId(10 + number);
+            table.add(small, &format!("/small/{number}"), WatchMode::Data);
+        }
+    }
+    table.remove_watcher(A);
+    let allocated = table.paths.allocated();
+    assert!(allocated < 500_000, "{allocated}");
+}
