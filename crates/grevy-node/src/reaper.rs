@@ -83,18 +83,20 @@ impl Reaper {
         let [before, after] = [self.ttl_first, !self.ttl_first].map(ttl_znodes);
         let mut znodes = before.chain(containers).chain(after);
         let (mut paths, mut len, mut told, mut freed) = (Vec::new(), 0, 0, 0);
-        // The next search goes on here if this one may find no more. The other kind begins anew then.
+        // The next search goes on here if this one may find no more. The kind before begins anew then, and the kind behind keeps its place.
         let mut next = Search::default();
         for znode in znodes.by_ref().take(LOOKS) {
             let is_due = match znode.kind() {
                 EphemeralType::Ttl(ttl) => {
                     search.ttl_znodes = znode.number() + 1;
-                    (next.containers, next.ttl_znodes) = (0, search.ttl_znodes);
+                    next.ttl_znodes = search.ttl_znodes;
+                    next.containers = if self.ttl_first { search.containers } else { 0 };
                     is_expired(&znode, ttl, now.wall_ms)
                 }
                 _ => {
                     search.containers = znode.number() + 1;
-                    (next.containers, next.ttl_znodes) = (search.containers, 0);
+                    next.containers = search.containers;
+                    next.ttl_znodes = if self.ttl_first { 0 } else { search.ttl_znodes };
                     self.is_abandoned(&znode, now.wall_ms)
                 }
             };

@@ -1,7 +1,7 @@
 //! Containers that have lost their last child are deleted, some at a time.
 
 use crate::world::World;
-use grevy_node::NodeConfig;
+use grevy_node::{ClientId, NodeConfig};
 use grevy_proto::request::{Create, CreateTtl};
 use grevy_proto::{Acl, OpCode};
 use std::time::Duration;
@@ -34,6 +34,16 @@ fn with_containers(config: NodeConfig) -> World {
     world.sync();
     assert_eq!(containers(&world), CONTAINERS);
     world
+}
+
+fn create_brief(world: &mut World, client: ClientId, path: &str) {
+    let create = Create {
+        path: path.into(),
+        data: None,
+        acl: vec![Acl::OPEN],
+        flags: 5,
+    };
+    world.send(client, OpCode::CreateTtl, &CreateTtl { create, ttl: 1 });
 }
 
 #[test]
@@ -113,15 +123,31 @@ fn a_ttl_znode_expires_although_more_containers_wait_than_may_be_deleted() {
     };
     let mut world = with_containers(config);
     let (client, _) = world.connect();
-    let create = Create {
-        path: "/brief".into(),
-        data: None,
-        acl: vec![Acl::OPEN],
-        flags: 5,
-    };
-    world.send(client, OpCode::CreateTtl, &CreateTtl { create, ttl: 1 });
+    create_brief(&mut world, client, "/brief");
     world.sync();
     assert!(world.tree.get("/brief").is_some());
     (0..2).for_each(|_| world.advance(Duration::from_secs(61)));
+    assert!(world.tree.get("/brief").is_none());
+}
+
+#[test]
+fn a_ttl_znode_expires_although_more_of_both_kinds_keep_coming_than_may_be_deleted() {
+    let mut world = with_containers(NodeConfig {
+        reap_per_minute: 5,
+        ..NodeConfig::default()
+    });
+    let refill = |world: &mut World| {
+        let (client, _) = world.connect();
+        (0..20).for_each(|number| create_brief(world, client, &format!("/t{number}")));
+        world.sync();
+        client
+    };
+    let client = refill(&mut world);
+    create_brief(&mut world, client, "/brief");
+    world.sync();
+    for _ in 0..16 {
+        world.advance(Duration::from_secs(61));
+        refill(&mut world);
+    }
     assert!(world.tree.get("/brief").is_none());
 }
