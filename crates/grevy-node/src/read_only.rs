@@ -29,6 +29,8 @@ pub(crate) struct ReadOnly {
     pub clock: SessionClock,
     /// When the server began to look for a leader, if it is looking.
     looking: Option<Time>,
+    /// The time until which clients of the usual mode are held for the next leader.
+    held_until: Time,
     /// Requests other than reads, oldest first.
     asked: VecDeque<(ClientId, SessionId, OpCode)>,
 }
@@ -38,6 +40,7 @@ impl ReadOnly {
         Self {
             clock: SessionClock::new(tick),
             looking: Some(now),
+            held_until: now,
             asked: VecDeque::new(),
         }
     }
@@ -54,7 +57,16 @@ impl Node {
         let waits = matches!(self.service, Service::Paused | Service::Closed) && is_whole;
         let may = self.config.read_only && self.peer.is_member() && !self.is_stopping();
         let looking = self.read_only.looking.filter(|_| waits && may)?;
-        Some(looking + GRACE.max(self.config.tick))
+        let due = looking + GRACE.max(self.config.tick);
+        Some(due.max(self.read_only.held_until))
+    }
+
+    /// Keeps the mode from disconnecting the clients that wait for the next leader, if there are any.
+    pub(crate) fn put_off_read_only(&mut self) {
+        let mut served = self.clock.served().chain(self.local.clock.served());
+        if self.config.read_only && served.next().is_some() {
+            self.read_only.held_until = self.held_until;
+        }
     }
 
     /// Notes the server's new role.

@@ -45,6 +45,7 @@ impl Node {
             self.service = Service::Paused;
             self.held_until = now.time + self.hold_time(now.time);
             self.local.unserved_since = now.time;
+            self.put_off_read_only();
             self.put_off_look_at_resumes(now.time);
             self.outputs.push_back(Output::Service(Service::Paused));
         }

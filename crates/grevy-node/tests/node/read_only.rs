@@ -34,6 +34,24 @@ fn exists(path: &str) -> Vec<u8> {
 }
 
 #[test]
+fn clients_keep_their_connections_for_two_ticks_before_the_mode_begins() {
+    let mut cluster = Cluster::new(3, 0, 1);
+    cluster.configure(|config| (config.read_only, config.tick) = (true, Duration::from_secs(2)));
+    cluster.start_all();
+    cluster.run_until("all serve", SECONDS, |c| (0..3).all(|at| c.serves(at)));
+    let at = (cluster.leader().unwrap() + 1) % 3;
+    let client = cluster.connect(at);
+    cluster.run_until("a session", SECONDS, |c| c.session(at, client).is_some());
+    (0..3)
+        .filter(|it| *it != at)
+        .for_each(|it| cluster.kill(it));
+    cluster.run_for(Duration::from_millis(3900));
+    assert!(cluster.session(at, client).is_some());
+    cluster.run_for(Duration::from_millis(200));
+    assert_eq!(cluster.status(at), Some(Status::ReadOnly));
+}
+
+#[test]
 fn reads_are_served_and_nothing_else() {
     let mut cluster = left_alone();
     let (zxid, logged) = (cluster.last_zxid(0), cluster.logged(0));
