@@ -23,6 +23,11 @@ impl Node {
         self.past_lists = Some(bytes);
     }
 
+    /// Limits the bytes of events that connections share. Further events are copied, and count for each connection.
+    pub fn limit_shared_events(&mut self, bytes: usize) {
+        self.shared_events.limit = bytes;
+    }
+
     /// Returns a function that tells the bytes of all events which connections share. Any thread may call that function.
     pub fn gauge_of_shared_events(&self) -> impl Fn() -> usize + Send + use<> {
         let pool = self.shared_events.clone();

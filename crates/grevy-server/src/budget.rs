@@ -88,6 +88,11 @@ impl Budget {
         self.part(32).min(64 * MIB)
     }
 
+    /// Events that are stored once for many watchers. No watcher's disconnection alone frees these.
+    pub(crate) fn shared_events(self) -> usize {
+        self.part(8).min(64 * MIB)
+    }
+
     /// All watches. A report on these may take as much again.
     pub(crate) fn watches(self) -> usize {
         self.part(4)
@@ -155,6 +160,7 @@ mod tests {
             let budget = Budget::of(memory as u64);
             let clients = budget.clients(0).unwrap();
             assert!(budget.waiting() + budget.watches() <= clients);
+            assert!(budget.shared_events() <= clients / 4);
             assert!(clients + budget.lag() <= memory / 4 * 3);
         }
     }

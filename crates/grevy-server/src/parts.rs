@@ -108,6 +108,7 @@ impl Parts {
         let (budget, mut node) = (Budget::default(), given.node);
         node.limit_lag(budget.lag(), budget.lag_behind_snapshot());
         node.limit_past_lists(budget.past_lists());
+        node.limit_shared_events(budget.shared_events());
         let driver = Arc::new(Driver::new(
             metrics,
             load.clone(),
