@@ -3,7 +3,7 @@
 //!
 //! Clients may read slowly while there is memory. When memory is short, clients are answered one
 //! request at a time. A client that has made no progress for a while and takes more than its share
-//! is disconnected. When memory is used up, a moment without progress is enough.
+//! is disconnected: after ten seconds, or sooner if others need the room. When memory is used up, a moment without progress is enough.
 //!
 //! Before answers use it up, requests for further long answers wait in line. Long answers therefore
 //! stay within the limit, however late a client is disconnected.
@@ -49,8 +49,8 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(1);
 /// Time without progress after which a client counts as not reading while others wait in line. TCP
 /// needs 200 ms to send a lost packet again.
 pub(super) const SHORT_PATIENCE: Duration = Duration::from_millis(300);
-/// Time without progress for which the network may be to blame.
-const NETWORK_PATIENCE: Duration = Duration::from_secs(10);
+/// Time without progress for which the network may be to blame, or for which a client may pause while nobody lacks room.
+const LONG_PATIENCE: Duration = Duration::from_secs(10);
 /// Time without progress after which a client counts as not reading when memory is used up.
 const MOMENT: Duration = Duration::from_millis(20);
 /// Fewest bytes that count as progress when they leave a full socket, or arrive for a long write.
@@ -428,7 +428,7 @@ impl Held {
 
     /// Whether the client's output may wait for a busy network, even if memory is short.
     pub fn may_lag(&self, backlog: &Backlog, now: Time) -> bool {
-        now - self.progress <= NETWORK_PATIENCE && !backlog.has_too_much_output()
+        now - self.progress <= LONG_PATIENCE && !backlog.has_too_much_output()
     }
 
     /// Whether this connection must go so that others have memory. `is_served_late` tells whether the
@@ -445,10 +445,11 @@ impl Held {
             // A request on its way over a network may pause for longer than a moment.
             0 if backlog.exceeds(backlog.most) => SHORT_PATIENCE,
             0 if backlog.is_nearly_exhausted() => PATIENCE,
-            0 => NETWORK_PATIENCE,
+            0 => LONG_PATIENCE,
             _ if backlog.has_too_much_output() => MOMENT,
             _ if backlog.has_line() || backlog.exceeds(backlog.most) => SHORT_PATIENCE,
-            _ => PATIENCE,
+            _ if backlog.is_full() || backlog.is_nearly_exhausted() => PATIENCE,
+            _ => LONG_PATIENCE,
         };
         backlog.is_short()
             && self.bytes() > backlog.share()
@@ -592,6 +593,17 @@ mod tests {
         }
         assert_eq!(backlog.bytes.into_inner(), 0);
         assert_eq!(backlog.connections.into_inner(), 0);
+    }
+
+    #[test]
+    fn a_reader_may_pause_for_ten_seconds_while_nobody_waits_for_its_room() {
+        let (backlog, mut pausing) = (Backlog::new(0), Held::default());
+        pausing.output(&backlog, SHORT, 0);
+        Held::default().output(&backlog, SMALL + 1, 0);
+        let must_go = |millis| pausing.is_too_much(&backlog, at(millis), || false);
+        assert_eq!([9900, 10_100].map(must_go), [false, true]);
+        Held::default().output(&backlog, FULL - SHORT, 0);
+        assert_eq!([900, 1100].map(must_go), [false, true]);
     }
 
     #[test]

@@ -149,6 +149,37 @@ fn cutting_off_a_frozen_client_is_no_sign_of_its_life() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn a_ping_that_waits_in_the_socket_counts_although_events_get_its_client_cut_off() {
+    let server = TestServer::new("cut-pings", "forceSync=no\n");
+    let (serving, clock) = (&server.parts.serving, server.parts.clock);
+    let mut slow = Client::connect(server.address);
+    let served = serving.clients.all().remove(0);
+    let path = format!("/{}", "long".repeat(100_000));
+    slow.create(&path, b"", 0);
+    slow.watch_on(&path);
+    let mut writer = Client::connect(server.address);
+    let mut cause_events = |count| {
+        (0..count).for_each(|_| assert_eq!(writer.set(&path, b""), ErrorCode::Ok));
+    };
+    cause_events(50);
+    // The server stops reading at the first request behind the full socket.
+    let before = served.heard();
+    let has_passed = |since, millis| clock.time() - since > Duration::from_millis(millis);
+    server.wait_until(|| has_passed(before, 1500), "the client counts as paused");
+    slow.send_ping();
+    let asked = clock.time();
+    server.wait_until(|| has_passed(asked, 1000), "the next ping is due");
+    slow.send_ping();
+    cause_events(60);
+    let is_closed = || served.wire().conn.closing().is_some();
+    server.wait_until(is_closed, "the client is cut off");
+    let cut = clock.time();
+    server.wait_until(|| has_passed(cut, 300), "the socket is drained");
+    assert!(served.heard() - asked > Duration::from_millis(500));
+}
+
+#[test]
 fn a_stopping_server_ends_no_session_while_it_waits_for_another_client() {
     let server = TestServer::new("parting-expiry", SHORT_TICKS);
     let mut slow = Client::connect(server.address);

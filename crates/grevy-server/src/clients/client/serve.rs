@@ -409,6 +409,8 @@ impl Serve {
             | CloseReason::SaslFailed(_) => shared.auth_failures.add(1),
             CloseReason::WrongEnsemble => shared.metrics.ensemble_auth_failures.add(1),
             CloseReason::NotServing => shared.metrics.connections_not_served.add(1),
+            // Pings may wait in the socket, and must count before they are drained.
+            CloseReason::OutputLimit(_) => _ = self.client.heard(),
             _ => {}
         }
         match reason {
