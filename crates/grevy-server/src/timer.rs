@@ -71,6 +71,9 @@ fn set_alarm(driver: &Driver) {
     });
 }
 
+/// Number of connections after which the thread's other tasks have their turn. More turns would delay the pulse.
+const AT_ONCE: usize = 2048;
+
 /// Ends connections that start no session in time, those that linger, and those that take too much memory.
 /// Sums up log lines about refused and closed connections.
 pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
@@ -107,11 +110,12 @@ pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
         shared.farewells.sum_up(now);
         watch_limit.enforce(&shared);
         if shared.backlog.is_short() {
-            for client in shared.clients.all() {
+            let enforce = |client: &Client| {
                 if !client.is_paused() {
                     client.enforce_share(&mut client.wire());
                 }
-            }
+            };
+            shared.clients.visit(AT_ONCE, enforce).await;
         }
         while let Some((id, bytes)) = shared.backlog.let_in() {
             if let Some(client) = shared.clients.get(id) {

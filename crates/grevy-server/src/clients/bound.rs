@@ -7,6 +7,7 @@
 //! Clients that have stopped reading get the room that all others leave. Beyond that, those are disconnected that have held
 //! most for longest. A client whose system takes output every second, or that waits for the server, is never disconnected here.
 
+use super::client::Client;
 use super::shared::Shared;
 use crate::budget::Budget;
 use grevy_node::{ClientId, Watches as _};
@@ -67,17 +68,14 @@ impl Count {
     /// Counts all connections. `waives`: long values of stalled clients stop counting while the tree has them anyway.
     async fn of_connections(shared: &Shared, waives: bool) -> Self {
         let mut count = Self::default();
-        let mut clients = shared.clients.all().into_iter();
-        while clients.len() > 0 {
-            for client in clients.by_ref().take(AT_ONCE) {
-                let (id, Footprint { bytes, stall }) = (client.id(), client.footprint(waives));
-                match stall {
-                    Some(time) => count.stalled.push(Stalled { id, bytes, time }),
-                    None => count.others += bytes,
-                }
+        let add = |client: &Client| {
+            let (id, Footprint { bytes, stall }) = (client.id(), client.footprint(waives));
+            match stall {
+                Some(time) => count.stalled.push(Stalled { id, bytes, time }),
+                None => count.others += bytes,
             }
-            tokio::task::yield_now().await;
-        }
+        };
+        shared.clients.visit(AT_ONCE, add).await;
         count
     }
 

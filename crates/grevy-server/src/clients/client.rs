@@ -317,6 +317,11 @@ impl Client {
         self.peer
     }
 
+    /// The server's port at which the client has connected.
+    pub(super) fn local_port(&self) -> Option<u16> {
+        Some(self.socket.local_addr().ok()?.port())
+    }
+
     /// The client, for statistics.
     pub fn asker(&self, conn: &Connection) -> Asker {
         Asker {
@@ -394,10 +399,10 @@ impl Client {
                 || self.shared.clock.time() - wire.held.last_progress() < time)
     }
 
-    /// Whether the client would resume its session after the end of this connection, as far as that is known at once.
-    pub(crate) fn would_resume(&self) -> bool {
-        self.wire_soon()
-            .is_some_and(|wire| wire.conn.would_resume())
+    /// The session, if the client would resume it after the end of this connection, as far as that is known at once.
+    pub(crate) fn movable_session(&self) -> Option<SessionId> {
+        let wire = self.wire_soon()?;
+        wire.conn.session().filter(|_| wire.conn.would_resume())
     }
 
     /// Whether a session is open and the connection goes on.

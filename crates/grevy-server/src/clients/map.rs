@@ -221,6 +221,15 @@ impl ClientMap {
         all.sort_by_cached_key(|client| client.id());
         all
     }
+
+    /// Looks at all connections. The thread's other tasks have their turn after each `at_once` of them.
+    pub(crate) async fn visit(&self, at_once: usize, mut look: impl FnMut(&Client)) {
+        let mut clients = self.all().into_iter();
+        while clients.len() > 0 {
+            clients.by_ref().take(at_once).for_each(|it| look(&it));
+            tokio::task::yield_now().await;
+        }
+    }
 }
 
 /// The node's access to the connections during one call. Afterwards, sends the output.

@@ -7,6 +7,7 @@ use crate::clients::shared::Shared;
 use crate::clients::workers::Accepted;
 use crate::config::{Clients, Config, Listen};
 use grevy_node::CloseReason;
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener, ToSocketAddrs};
 use std::path::PathBuf;
@@ -26,6 +27,8 @@ pub struct ClientListener {
     workers: Vec<UnboundedSender<Accepted>>,
     here: Option<Listen>,
     accepting: JoinSet<()>,
+    /// The numbers that the port has had. Connections outlast a move.
+    numbers: BTreeSet<u16>,
 }
 
 impl ClientListener {
@@ -44,15 +47,17 @@ impl ClientListener {
             workers,
             here,
             accepting: JoinSet::new(),
+            numbers: BTreeSet::new(),
         };
         listener.accepting = listener.accept(sockets)?;
         Ok(listener)
     }
 
-    fn accept(&self, sockets: Vec<TcpListener>) -> io::Result<JoinSet<()>> {
+    fn accept(&mut self, sockets: Vec<TcpListener>) -> io::Result<JoinSet<()>> {
         let protocol = protocol(&self.shared.config.clients);
         let mut accepting = JoinSet::new();
         for socket in sockets {
+            self.numbers.insert(socket.local_addr()?.port());
             let socket = tokio::net::TcpListener::from_std(socket)?;
             let workers = self.workers.clone();
             accepting.spawn(listener::run(
@@ -86,15 +91,22 @@ impl ClientListener {
         }
     }
 
-    /// Closes the port, because the ensemble's configuration has no address for clients any more.
+    /// Closes the port and its connections, because the ensemble's configuration has no address for clients any more.
     async fn close(&mut self) {
-        info!("stopped serving clients: the new configuration has no client port for this server");
+        info!(
+            "stopped serving clients at the client port: the new configuration has none for this server"
+        );
         self.accepting.shutdown().await;
         self.here = None;
         remove_port_file_soon(self.shared.config.clone()).await;
         for client in self.shared.clients.all() {
-            client.wire().conn.close(CloseReason::NotServing);
-            client.send_now();
+            if client
+                .local_port()
+                .is_none_or(|it| self.numbers.contains(&it))
+            {
+                client.wire().conn.close(CloseReason::NotServing);
+                client.send_now();
+            }
         }
     }
 

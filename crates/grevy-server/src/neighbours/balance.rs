@@ -50,17 +50,14 @@ pub async fn run(parts: Arc<Parts>) {
             false => PAUSE,
         };
         tokio::time::sleep(pause).await;
-        let asked = parts.clone();
-        let Ok(others) = tokio::task::spawn_blocking(move || look(&asked)).await else {
-            return;
-        };
-        let clients = &parts.serving.clients;
-        let excess = balance.step(Instant::now(), clients.len(), others.as_deref());
-        if excess > 0 {
-            balance.shed(&parts.serving, excess);
-        } else if let Some(trial) = &mut balance.trial {
-            trial.look_for_end(|it| parts.serving.tree.glance().sessions().contains(it));
-        }
+        let parts = parts.clone();
+        // Other servers may answer late, and a look at all connections takes milliseconds.
+        let advanced = tokio::task::spawn_blocking(move || {
+            balance.advance(&parts);
+            balance
+        });
+        let Ok(next) = advanced.await else { return };
+        balance = next;
     }
 }
 
@@ -96,6 +93,17 @@ struct Balance {
 impl Balance {
     fn is_moving(&self) -> bool {
         self.moving_since.is_some()
+    }
+
+    /// Asks the other servers, and moves some clients if these have fewer.
+    fn advance(&mut self, parts: &Parts) {
+        let (others, serving) = (look(parts), &parts.serving);
+        let excess = self.step(Instant::now(), serving.clients.len(), others.as_deref());
+        if excess > 0 {
+            self.shed(serving, excess);
+        } else if let Some(trial) = &mut self.trial {
+            trial.look_for_end(|it| serving.tree.glance().sessions().contains(it));
+        }
     }
 
     /// Returns how many connections to close now. `others`: the number of connections of each other
@@ -144,13 +152,16 @@ impl Balance {
         if self.moved.len() > MOST_MOVED {
             self.moved.clear();
         }
-        let owners: HashSet<SessionId> = serving.tree.glance().ephemeral_owners().collect();
         let mut clients = serving.clients.all();
-        clients.retain(|client| client.established_ms() < since && client.would_resume());
+        clients.retain(|client| client.established_ms() < since);
         let turns = [false, true].map(|owns| clients.iter().map(move |client| (client, owns)));
         let closed = turns.into_iter().flatten().filter_map(|(client, owns)| {
-            let may_move = |it| owners.contains(&it) == owns && !self.moved.contains(&it);
-            client.close_if_idle(time, QUIET, CloseReason::Balanced, may_move)
+            let session = client.movable_session()?;
+            let has_znodes = || serving.tree.glance().ephemerals_count_of(session) > 0;
+            if self.moved.contains(&session) || has_znodes() != owns {
+                return None;
+            }
+            client.close_if_idle(time, QUIET, CloseReason::Balanced, |it| it == session)
         });
         let closed: Vec<SessionId> = closed.take(count).collect();
         self.moved.extend(&closed);

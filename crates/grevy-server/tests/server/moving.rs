@@ -82,6 +82,21 @@ fn without_an_address_for_clients_none_are_served() {
 }
 
 #[test]
+fn the_clients_of_other_ports_stay_when_the_client_port_goes() {
+    let [quorum, election, plain, other] = free();
+    let line = line(quorum, election, plain);
+    let port = other.port();
+    let lines = format!("{LINES}{line}\ngrevy.linearizableClientPort={port}\n");
+    let server = TestServer::unnamed("moving-one-away", &lines);
+    server.wait_until(|| server.parts.driver.not_serving().is_none(), "it leads");
+    let (mut leaving, mut staying) = (Client::connect(plain), Client::connect(other));
+    let (without, _) = line.split_once(';').expect("there is an address");
+    assert_eq!(leaving.reconfigure(without), ErrorCode::Ok);
+    leaving.wait_for_end();
+    staying.create("/a", b"", 0);
+}
+
+#[test]
 fn a_change_takes_effect_although_the_files_are_newer_than_the_data() {
     let [quorum, election, moved] = free();
     let (q, e) = (quorum.port(), election.port());
