@@ -190,6 +190,7 @@ impl Leader {
         };
         progress.stage = Stage::Synchronised;
         progress.transfer = None;
+        self.retries.succeed(progress);
         progress.deadline = now + common.silence();
         progress.took_history(now);
         let timeout = common.silence();

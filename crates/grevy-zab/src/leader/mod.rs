@@ -17,6 +17,7 @@ mod progress;
 mod relay;
 mod report;
 mod restores;
+mod retries;
 mod synchronise;
 
 use crate::common::{Common, Epochs, RoleEnded};
@@ -38,6 +39,7 @@ use grevy_proto::{Epoch, ServerId, Zxid};
 use introduce::Introductions;
 use patience::Waits;
 use progress::{Progress, Stage};
+use retries::Retries;
 
 pub use broadcast::ProposeError;
 pub(crate) use claim::Evidence;
@@ -82,6 +84,7 @@ pub(crate) struct Leader {
     checks_next: bool,
     /// Progress of a snapshot for learners.
     snapshot: Snapshotting,
+    retries: Retries,
     /// When learners that catch up get more of the log.
     next_slice: Option<Time>,
     unwritten: Unwritten,
@@ -160,6 +163,7 @@ impl Leader {
             next_ping: now + common.ping_interval(),
             checks_next: false,
             snapshot: Snapshotting::No,
+            retries: Retries::default(),
             next_slice: None,
             unwritten: Unwritten::default(),
             stall: Stall::default(),
@@ -197,6 +201,7 @@ impl Leader {
             next_ping: Time(0),
             checks_next: false,
             snapshot: Snapshotting::No,
+            retries: Retries::default(),
             next_slice: None,
             unwritten: Unwritten::default(),
             stall: Stall::default(),

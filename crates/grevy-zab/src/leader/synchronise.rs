@@ -73,6 +73,10 @@ impl Leader {
             ));
             return;
         };
+        let needs_files = matches!(plan, Plan::Snapshot | Plan::Log { .. });
+        if needs_files && self.puts_off(common, now, link) {
+            return;
+        }
         let transfer = match plan {
             Plan::Snapshot => Transfer::Snapshot,
             _ => Transfer::Diff,
@@ -231,6 +235,9 @@ impl Leader {
                 false => self.hang_up(common, link, "no snapshot could be written for it"),
             }
         }
+        if self.snapshot == Snapshotting::No {
+            self.retries.rest(now);
+        }
         self.pin_history(common);
     }
 
@@ -313,6 +320,9 @@ impl Leader {
                 "too many observers are being brought up to date (leader.maxConcurrent…Syncs)";
             self.hang_up(common, link, text);
             return false;
+        }
+        if transfer == Transfer::Snapshot {
+            self.retries.begin(progress, now);
         }
         true
     }
