@@ -1,7 +1,7 @@
 //! Keeps one client's tickets, and renews them before they expire.
 
 use super::files::{FileError, cache_path, keytab_path, read_keytab};
-use super::network::Network;
+use super::network::{Network, Routes};
 use super::now;
 use crate::cache::Cache;
 use crate::conf::Conf;
@@ -122,7 +122,7 @@ impl From<TicketError> for KeeperError {
     }
 }
 
-/// One client's tickets. They are renewed in the background when a fifth of their time is left.
+/// One client's tickets. They are renewed in the background when half of their time is over.
 #[derive(Debug)]
 pub struct Keeper {
     login: Login,
@@ -140,6 +140,8 @@ struct Tickets {
     wanted: VecDeque<Principal>,
     /// Services that have refused their present tickets.
     doubted: BTreeSet<Principal>,
+    /// The ways to the KDCs that have given the last ticket.
+    routes: Routes,
 }
 
 impl Tickets {
@@ -216,7 +218,7 @@ impl Keeper {
         lock(&self.tickets).want(service);
     }
 
-    /// Renews all tickets that were refused, or of which less than a fifth of their time is left. Fetches missing ones that
+    /// Renews all tickets that were refused, or of which half of the time is over. Fetches missing ones that
     /// were asked for before, unless the KDC does not know their service. Blocks while KDCs are asked.
     ///
     /// # Errors
@@ -233,10 +235,10 @@ impl Keeper {
         for service in services {
             let is_doubted = lock(&self.tickets).doubted.contains(&service);
             if is_doubted || self.known(&service).is_none_or(|ticket| is_old(&ticket)) {
-                let mut network = Network::new(&self.conf);
+                let mut network = self.network();
                 // Further logins with a wrong secret could lock the account.
                 let first = self.first_ticket(&mut network)?;
-                if let Err(error) = self.ask_with(&mut network, first, &service) {
+                if let Err(error) = self.ask_with(network, first, &service) {
                     outcome = Err(error);
                 }
             }
@@ -259,9 +261,15 @@ impl Keeper {
 
     fn ask(&self, service: &Principal) -> Result<Arc<Credential>, KeeperError> {
         self.want(service);
-        let mut network = Network::new(&self.conf);
+        let mut network = self.network();
         let first = self.first_ticket(&mut network)?;
-        self.ask_with(&mut network, first, service)
+        self.ask_with(network, first, service)
+    }
+
+    /// Begins the requests for one ticket. After a failure, the next ones look for the KDCs anew.
+    fn network(&self) -> Network<'_> {
+        let routes = core::mem::take(&mut lock(&self.tickets).routes);
+        Network::along(&self.conf, routes)
     }
 
     /// Returns the ticket with which all others are fetched. Logs in if that is missing or old.
@@ -275,11 +283,11 @@ impl Keeper {
 
     fn ask_with(
         &self,
-        network: &mut Network<'_>,
+        mut network: Network<'_>,
         first: Credential,
         service: &Principal,
     ) -> Result<Arc<Credential>, KeeperError> {
-        let ticket = ticket_for(network, &first, service, &self.conf.permitted);
+        let ticket = ticket_for(&mut network, &first, service, &self.conf.permitted);
         let mut tickets = lock(&self.tickets);
         // The KDC may have new keys, so a refusal makes the next try begin anew.
         let is_usable = matches!(ticket, Ok(_) | Err(TicketError::NoAnswer { .. }));
@@ -290,6 +298,7 @@ impl Keeper {
         let ticket = Arc::new(ticket?);
         tickets.services.insert(service.clone(), ticket.clone());
         tickets.doubted.remove(service);
+        tickets.routes = network.into_routes();
         Ok(ticket)
     }
 
@@ -385,11 +394,11 @@ impl Keeper {
     }
 }
 
-/// Whether less than a fifth of a ticket's time is left.
+/// Whether half of a ticket's time is over. A ticket ends with the first ticket at the latest, so a quarter of the longest time is left.
 fn is_old(ticket: &Credential) -> bool {
     let whole = ticket.end.distance(ticket.start);
     let now = now();
-    now >= ticket.end || ticket.end.distance(now) < whole / 5
+    now >= ticket.end || ticket.end.distance(now) < whole / 2
 }
 
 /// A thread that panicked has left no half-written ticket behind.

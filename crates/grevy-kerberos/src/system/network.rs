@@ -23,6 +23,9 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// [`PATIENCE`].
 const FIRST_WAIT: Duration = Duration::from_secs(1);
 
+/// Time for which further tickets take the route of an earlier one. A server that starts needs a ticket for each other one.
+const ROUTE_LIFE: Duration = Duration::from_secs(60);
+
 /// Longest answer, in bytes.
 const MAX_ANSWER: usize = 1 << 20;
 
@@ -34,11 +37,16 @@ pub struct Network<'a> {
     conf: &'a Conf,
     deadline: Instant,
     look_up: fn(&Kdc) -> io::Result<Vec<SocketAddr>>,
-    routes: BTreeMap<String, Route>,
+    routes: Routes,
 }
 
+/// The routes by realm.
+pub(super) type Routes = BTreeMap<String, Route>;
+
 /// The way to a realm's KDCs. A request begins with the address, protocol and wait of the last answer.
-struct Route {
+#[derive(Debug)]
+pub(super) struct Route {
+    found: Instant,
     kdcs: Vec<(Kdc, io::Result<Vec<SocketAddr>>)>,
     by_udp: bool,
     wait: Duration,
@@ -51,8 +59,21 @@ impl<'a> Network<'a> {
             conf,
             deadline: Instant::now() + PATIENCE,
             look_up: |kdc| Ok((&*kdc.host, kdc.port).to_socket_addrs()?.collect()),
-            routes: BTreeMap::new(),
+            routes: Routes::new(),
         }
+    }
+
+    /// Like [`Network::new`], with the routes of an earlier ticket.
+    pub(super) fn along(conf: &'a Conf, mut routes: Routes) -> Self {
+        routes.retain(|_, route| route.found.elapsed() < ROUTE_LIFE);
+        Self {
+            routes,
+            ..Self::new(conf)
+        }
+    }
+
+    pub(super) fn into_routes(self) -> Routes {
+        self.routes
     }
 }
 
@@ -77,6 +98,7 @@ impl Kdcs for Network<'_> {
             // Slow name servers must not use up the time of the KDCs.
             self.deadline += start.elapsed();
             Route {
+                found: Instant::now(),
                 kdcs,
                 by_udp: true,
                 wait: FIRST_WAIT,

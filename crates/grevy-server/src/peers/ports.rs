@@ -91,6 +91,7 @@ impl Ports {
             self.snapshots,
         );
         security.configure(&self.roster);
+        security.prepare_to_follow(&self.roster, settings.me);
         let renewing = tokio::spawn(security.clone().keep_fresh());
         election.configure(&self.roster);
         let accept = acceptor(election.clone(), quorum.clone());
@@ -116,6 +117,7 @@ impl Ports {
                 } => {
                     roster = Roster::of(&committed, proposed.as_deref());
                     security.configure(&roster);
+                    security.prepare_to_follow(&roster, settings.me);
                     election.configure(&roster);
                     if let Some(me) = roster.get(settings.me) {
                         listening.move_to(settings.listen_addresses(me)).await;

@@ -58,11 +58,12 @@ fn count_datagrams(socket: &UdpSocket) -> usize {
 }
 
 #[test]
-fn a_silent_kdc_is_asked_once_for_a_ticket() {
+fn a_silent_kdc_is_asked_once_for_several_tickets() {
     let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
     let live = listen(Kdc::new("EX", now())).unwrap();
     let keeper = keeper(conf(&format!("{} {live}", silent.local_addr().unwrap())));
     keeper.ticket(&service("zk")).unwrap();
+    keeper.ticket(&service("other")).unwrap();
     assert_eq!(count_datagrams(&silent), 1);
 }
 
@@ -111,6 +112,22 @@ fn a_ticket_that_expired_in_an_outage_is_fetched_afterwards() {
     keeper.refresh().unwrap();
     assert!(keeper.known(&service("zk")).is_some());
     assert!(in_outage.is_err());
+}
+
+#[test]
+fn a_ticket_is_renewed_after_half_of_its_time() {
+    for (seconds, expected) in [(10, false), (55, true)] {
+        let mock = Mock::start(usize::MAX);
+        let mut kdc = mock.kdc.lock().unwrap();
+        kdc.now = Time(kdc.now.0 - seconds * 1_000_000);
+        kdc.lifetime = Duration::from_secs(100);
+        drop(kdc);
+        let (keeper, service) = (mock.keeper(), service("zk"));
+        let first = keeper.ticket(&service).unwrap();
+        keeper.refresh().unwrap();
+        let is_renewed = !Arc::ptr_eq(&first, &keeper.known(&service).unwrap());
+        assert_eq!(is_renewed, expected);
+    }
 }
 
 #[test]

@@ -31,6 +31,14 @@ pub async fn ticket(
     Ok((service, ticket))
 }
 
+/// Has the ticket for a host fetched with the next renewal.
+pub fn want(tickets: &Keeper, service: &str, host: &str) {
+    // A connection to that host reports a bad name.
+    if let Ok(service) = principal(tickets, service, host) {
+        tickets.want(&service);
+    }
+}
+
 /// Returns an error that names the KDCs, unless the ticket for a host has arrived.
 pub fn missing(tickets: &Keeper, service: &str, host: &str) -> Option<io::Error> {
     let service = principal(tickets, service, host).ok()?;

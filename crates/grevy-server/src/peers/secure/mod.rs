@@ -126,6 +126,17 @@ impl Security {
         *self.hosts.write() = hosts.into();
     }
 
+    /// Gets ready to follow each other voter, even if no KDC answers at that time. This server may never have called a new voter.
+    pub(super) fn prepare_to_follow(&self, roster: &Roster, me: ServerId) {
+        let Some(logins) = &self.logins else { return };
+        let voters = roster.iter().filter(|(id, it)| it.votes && *id != me);
+        for address in voters.filter_map(|(_, it)| it.quorum.first()) {
+            if Reach::of(&address.host) != Reach::Nowhere {
+                sasl::prepare_ahead(logins, &address.host);
+            }
+        }
+    }
+
     /// Prepares a connection that this server has made.
     ///
     /// # Errors

@@ -70,6 +70,14 @@ pub async fn prepare(logins: &Logins, host: &str) -> io::Result<()> {
     }
 }
 
+/// Has a ticket for a host fetched in the background, if this server logs in with tickets.
+pub fn prepare_ahead(logins: &Logins, host: &str) {
+    let proof = logins.settings.login.as_ref().map(|login| &login.proof);
+    if let (Some(Proof::Tickets { service, .. }), Some(tickets)) = (proof, &logins.tickets) {
+        kerberos::want(tickets, service, host);
+    }
+}
+
 /// Returns an error if this server needs a ticket for a host, and has none.
 pub fn missing_ticket(logins: &Logins, host: &str) -> Option<io::Error> {
     match &logins.settings.login.as_ref()?.proof {

@@ -439,6 +439,19 @@ async fn a_timeout_with_a_ticket_at_hand_does_not_blame_the_kdc() {
     assert_eq!(member.timed_out("a").kind(), io::ErrorKind::TimedOut);
 }
 
+#[test]
+fn a_ticket_is_fetched_for_a_voter_that_was_never_called() {
+    let realm = Realm::new();
+    let member = realm.server("learner/b");
+    let lines = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2:observer";
+    let members = grevy_zab::EnsembleMembers::parse(lines).unwrap();
+    member.prepare_to_follow(&Roster::of(&members, None), ServerId(2));
+    // The KDC would refuse tickets for the other two.
+    let tickets = member.logins.as_ref().unwrap().tickets.as_ref().unwrap();
+    tickets.refresh().unwrap();
+    assert_eq!(member.timed_out("a").kind(), io::ErrorKind::TimedOut);
+}
+
 #[tokio::test]
 async fn a_refused_ticket_stays_at_hand_in_case_the_kdc_is_away() {
     let realm = Realm::new();
