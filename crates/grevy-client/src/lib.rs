@@ -14,6 +14,7 @@ mod error;
 mod kerberos;
 mod link;
 mod metrics;
+mod names;
 mod pending;
 mod protected;
 mod retry;

@@ -83,6 +83,8 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
 /// TCP to the first address of the server's name that answers. The next address is tried after a
 /// moment, so that one that does not answer costs no more than that. The next connection begins with
 /// another address, because a server may accept connections and not answer requests.
+///
+/// While the name servers give no answer, the addresses of the process's last lookup are used.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Tcp;
 
@@ -108,8 +110,7 @@ pub(crate) fn random() -> usize {
 
 /// Resolves a name, and connects to the first of its addresses that answers.
 async fn dial(server: &HostPort, attempt: usize) -> io::Result<TcpStream> {
-    let addresses = tokio::net::lookup_host((server.host.as_str(), server.port)).await?;
-    let attempts = in_turn(addresses.collect(), attempt)
+    let attempts = in_turn(crate::names::look_up(server).await?, attempt)
         .into_iter()
         .map(|address| -> Attempt<TcpStream> { Box::pin(TcpStream::connect(address)) });
     let stream = first(attempts).await?;

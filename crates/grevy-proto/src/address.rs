@@ -154,6 +154,13 @@ pub fn is_host(text: &str) -> bool {
     !text.is_empty() && !text.contains(means_something)
 }
 
+/// Whether the `error` of a lookup says that no name server has answered. Rust's library tells that only in the text, which is
+/// that of glibc and the BSDs, or that of musl.
+pub fn is_outage_of_name_servers(error: &str) -> bool {
+    let texts = ["Temporary failure in name resolution", "Try again"];
+    texts.iter().any(|text| error.ends_with(text))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

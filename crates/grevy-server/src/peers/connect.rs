@@ -2,7 +2,9 @@
 
 use super::reach::Addresses;
 use grevy_proto::HostPort;
+use grevy_proto::address::is_outage_of_name_servers;
 use socket2::{SockRef, TcpKeepalive};
+use std::fmt;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
@@ -55,6 +57,18 @@ pub async fn connect_to_any(addresses: &Addresses, limit: Duration) -> io::Resul
     }
 }
 
+/// A name got no answer from the name servers. With the whole message.
+#[derive(Debug)]
+pub(super) struct NoNameServer(String);
+
+impl fmt::Display for NoNameServer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for NoNameServer {}
+
 /// Number of the system's probes that may go unanswered.
 const PROBES: u32 = 3;
 /// Shortest limit that the system's probes allow: they are whole seconds apart.
@@ -102,7 +116,10 @@ async fn connect_to(
     let found: Vec<SocketAddr> = found
         .map_err(|error| {
             let text = format!("{} cannot be looked up: {error}", address.host);
-            io::Error::new(error.kind(), text)
+            match error.kind() == io::ErrorKind::TimedOut || is_outage_of_name_servers(&text) {
+                true => io::Error::new(error.kind(), NoNameServer(text)),
+                false => io::Error::new(error.kind(), text),
+            }
         })?
         .collect();
     let connect = move |found: SocketAddr| {
@@ -166,6 +183,24 @@ mod tests {
             error.to_string().starts_with(&nobody.to_string()),
             "{error}"
         );
+    }
+
+    #[tokio::test]
+    async fn an_unknown_name_is_no_outage_of_the_name_servers() {
+        for (error, expected) in [
+            (
+                io::Error::other("Temporary failure in name resolution"),
+                true,
+            ),
+            (io::ErrorKind::TimedOut.into(), true),
+            (io::Error::other("Name or service not known"), false),
+        ] {
+            let lookup = async { Err::<std::iter::Empty<_>, _>(error) };
+            let error = connect_to(address("zk1:1"), lookup, LOOKUP)
+                .await
+                .unwrap_err();
+            assert_eq!(error.get_ref().unwrap().is::<NoNameServer>(), expected);
+        }
     }
 
     #[tokio::test]

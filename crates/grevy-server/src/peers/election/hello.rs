@@ -12,10 +12,13 @@ use std::io;
 use std::time::Duration;
 use tokio::net::TcpStream;
 
-/// Connects and identifies this server. The other end does not reply.
-pub(super) async fn dial(context: &Context, addresses: &Addresses) -> io::Result<Connection> {
+/// Connects and identifies this server. The other end does not reply. `host`: the one in the other server's principal.
+pub(super) async fn dial(
+    context: &Context,
+    host: &str,
+    addresses: &Addresses,
+) -> io::Result<Connection> {
     let settings = &context.settings;
-    let host = addresses.first.first().map_or("", |address| &address.host);
     context.security.prepare(host).await?;
     let stream = connect::connect_to_any(addresses, settings.connect_timeout).await?;
     context.set_options(&stream)?;

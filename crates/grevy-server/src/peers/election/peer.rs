@@ -10,10 +10,12 @@ use super::pauses::{LONGEST, Pauses};
 use super::rivals::Rivals;
 use super::stream::{self, Connection};
 use super::{Context, hello};
+use crate::peers::connect::NoNameServer;
 use crate::peers::{reach, secure};
 use crate::sockets;
 use grevy_proto::HostPort;
 use grevy_proto::ServerId;
+use grevy_proto::address::Reach;
 use parking_lot::Mutex;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -268,28 +270,41 @@ impl Peer {
             (contact.configured.clone(), contact.told.clone(), calls)
         };
         let first = configured.as_ref().unwrap_or(&told);
-        match self.dial_at(context, first, calls).await {
+        match self.dial_at(context, first, None, calls).await {
             // The other server's configuration may be newer than the one here.
-            Err(_) if configured.is_some() && !told.is_empty() => {
-                self.dial_at(context, &told, calls).await
+            Err(error) if !told.is_empty() && told != *first => {
+                let dialled = self.dial_at(context, &told, first.first(), calls).await;
+                dialled.map_err(|other| more_telling(error, other))
             }
             other => other,
         }
     }
 
+    /// `configured` names the other server for logins if that server only gave `0.0.0.0`.
     async fn dial_at(
         &self,
         context: &Context,
-        addresses: &[HostPort],
+        given: &[HostPort],
+        configured: Option<&HostPort>,
         calls: bool,
     ) -> io::Result<Connection> {
         let own = context.own_addresses.read().clone();
-        let mut addresses = reach::addresses(addresses, self.seen(), &own);
-        if !calls {
-            // Another server may have taken over the address from which this one called.
-            addresses.then.clear();
-        }
-        let connection = hello::dial(context, &addresses).await?;
+        let mut addresses = reach::addresses(given, self.seen(), &own);
+        // Another server may have taken over the address from which this one called. That address is the last resort.
+        let remembered = match calls {
+            true => Vec::new(),
+            false => std::mem::take(&mut addresses.then),
+        };
+        let is_nameless = given.iter().all(|it| Reach::of(&it.host) == Reach::Nowhere);
+        let named = configured.filter(|_| is_nameless);
+        let host = named.or(addresses.first.first()).map_or("", |it| &it.host);
+        let connection = match hello::dial(context, host, &addresses).await {
+            Err(error) if has_cause::<NoNameServer>(&error) && !remembered.is_empty() => {
+                let dialled = hello::dial(context, host, &remembered.into()).await;
+                dialled.map_err(|other| more_telling(error, other))
+            }
+            other => other,
+        }?;
         // The name servers may be down when this server needs the quorum port there.
         if let Some(address) = connection.wire.address {
             self.contact.lock().seen = Some(address.ip());
@@ -408,14 +423,27 @@ impl Peer {
                 self.server.0
             );
         }
-        // Empty servers wait for one that loads its data, as they do without a handshake. A server whose
-        // certificate or login fails is there, too, and may have data.
-        let cause = error.get_ref();
-        if !secure::is_insecure(error)
-            && !cause.is_some_and(|cause| cause.is::<hello::Unanswered>())
-        {
+        if !is_there(error) {
             context.events.election_peer(self.server, false);
         }
+    }
+}
+
+/// Whether a server counts as running despite this error. Empty servers wait for one that loads its data, as they do without a
+/// handshake. A server whose certificate or login fails is there, too, and may have data.
+fn is_there(error: &io::Error) -> bool {
+    secure::is_insecure(error) || has_cause::<hello::Unanswered>(error)
+}
+
+fn has_cause<Cause: std::error::Error + 'static>(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|cause| cause.is::<Cause>())
+}
+
+/// Chooses the error to report: that of the `configured` address, unless the server has answered only at the `other` one.
+fn more_telling(configured: io::Error, other: io::Error) -> io::Error {
+    match is_there(&other) && !is_there(&configured) {
+        true => other,
+        false => configured,
     }
 }
 

@@ -1,0 +1,24 @@
+/* Stands in for name servers. Load it with LD_PRELOAD. Each name that ends with ".test" has the address in the file that
+ * the variable NAMES names. Without that file, the name servers are down. */
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <netdb.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **found) {
+    __typeof__(getaddrinfo) *real = dlsym(RTLD_NEXT, "getaddrinfo");
+    const char *end = name ? strrchr(name, '.') : NULL;
+    if (!end || strcmp(end, ".test") != 0) {
+        return real(name, service, hints, found);
+    }
+    FILE *file = fopen(getenv("NAMES"), "r");
+    if (!file) {
+        return EAI_AGAIN;
+    }
+    char address[64];
+    int count = fscanf(file, "%63s", address);
+    fclose(file);
+    return count == 1 ? real(address, service, hints, found) : EAI_NONAME;
+}

@@ -1,0 +1,56 @@
+"""Servers and clients that lose their connections while the name servers are down."""
+
+import os
+import subprocess
+
+import pytest
+
+from harness.disks import preloaded
+from harness.ports import free_port
+from harness.waiting import wait_until
+from test_busy_network import own_network  # noqa: F401
+
+ADDRESS = "10.0.0.1"
+
+
+@pytest.fixture
+def names(own_network, tmp_path):  # noqa: F811
+    """The file that keeps the name servers up. Loopback addresses would never be remembered."""
+    subprocess.run(["ip", "address", "add", ADDRESS, "dev", "lo"], check=True)
+    file = tmp_path / "names"
+    file.write_text(ADDRESS)
+    return file
+
+
+def with_names(names):
+    return {"LD_PRELOAD": str(preloaded("names")), "NAMES": str(names)}
+
+
+def test_a_quorum_forms_again_while_the_name_servers_are_down(names, new_server):
+    lines = {f"server.{sid}": f"zk{sid}.test:{free_port()}:{free_port()}" for sid in (1, 2)}
+    servers = []
+    for sid in (1, 2):
+        server = new_server(kind="grevy", config=lines | {"quorumListenOnAllIPs": "true"}, name=str(sid))
+        server.data.mkdir(exist_ok=True)
+        (server.data / "myid").write_text(str(sid))
+        server.environment = with_names(names)
+        server.spawn()
+        servers.append(server)
+    for server in servers:
+        server.wait()
+    names.unlink()
+    servers[0].restart()
+
+
+def test_a_client_of_grevy_keeps_its_session_while_the_name_servers_are_down(names, new_server):
+    server = new_server(kind="grevy").start()
+    command = [server.binary(), "watch", "/a", "--server", f"zk.test:{server.port}"]
+    with subprocess.Popen(command, env=os.environ | with_names(names)) as client:
+        try:
+            wait_until(lambda: "Total watches:1" in server.ask("wchs"), "the client watches")
+            before = server.ask("wchc")
+            names.unlink()
+            server.restart()
+            wait_until(lambda: server.ask("wchc") == before, "the same session watches again")
+        finally:
+            client.kill()
