@@ -16,6 +16,7 @@ mod place;
 mod prune;
 mod rebuild;
 mod receive;
+mod schedule;
 mod scratch;
 mod settings;
 mod source;

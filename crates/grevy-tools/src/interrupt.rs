@@ -6,12 +6,11 @@
 use crate::events::{self, Event, Events};
 use crate::exit::{Exit, Failure};
 use grevy_client::blocking::Client;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-/// True after a signal asked this process to end.
-static IS_WANTED: AtomicBool = AtomicBool::new(false);
+/// The signal that has asked this process to end.
+static SIGNAL: OnceLock<i32> = OnceLock::new();
 
 static STATE: Mutex<State> = Mutex::new(State {
     is_listening: false,
@@ -39,6 +38,11 @@ const CLOSING: Duration = Duration::from_secs(1);
 pub fn listen(give_up: impl FnOnce() + Send + 'static) -> Result<(), Failure> {
     state().give_up = Some(Box::new(give_up));
     start()
+}
+
+/// Like [`listen`], for a command whose exit code is 128 plus the signal's number.
+pub fn listen_with_number() -> Result<(), Failure> {
+    listen(|| std::process::exit(128 + SIGNAL.get().unwrap_or(&0)))
 }
 
 /// Closes a session when a signal ends this process.
@@ -81,7 +85,7 @@ fn start() -> Result<(), Failure> {
                 break signal;
             }
         };
-        IS_WANTED.store(true, Ordering::Relaxed);
+        SIGNAL.get_or_init(|| signal);
         let give_up = state().give_up.take();
         if give_up.is_some() {
             let _ = events.next(Some(Instant::now() + GRACE));
@@ -112,7 +116,7 @@ fn state() -> MutexGuard<'static, State> {
 
 /// Fails if a signal has asked this process to end.
 pub fn check() -> Result<(), Failure> {
-    match IS_WANTED.load(Ordering::Relaxed) {
+    match SIGNAL.get().is_some() {
         true => Err(Failure::new(Exit::Interrupted, "interrupted")),
         false => Ok(()),
     }

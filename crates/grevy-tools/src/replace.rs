@@ -2,6 +2,7 @@
 
 use grevy_storage::disk::pass_on;
 use grevy_storage::pace::settle;
+use grevy_storage::{Disk as _, RealDisk};
 use std::fs::{self, File, TryLockError};
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -69,15 +70,26 @@ impl Replacement {
         self.finish()
     }
 
-    /// Makes the content durable and replaces the old file.
+    /// Replaces the old file, and makes content and name durable.
     pub fn finish(mut self) -> io::Result<()> {
         self.file.flush()?;
         if let Some((temporary, target)) = &self.places {
             self.file.get_ref().sync_all()?;
             fs::rename(temporary, target)?;
+            let folder = target.parent().filter(|it| !it.as_os_str().is_empty());
+            let synced = sync_names(folder.unwrap_or(Path::new(".")));
             self.places = None;
+            return synced;
         }
         Ok(())
+    }
+}
+
+/// Makes the names in a folder durable, unless the user may only write there.
+fn sync_names(folder: &Path) -> io::Result<()> {
+    match RealDisk.sync_dir(folder) {
+        Err(error) if error.is_denied() => Ok(()),
+        synced => synced.map_err(io::Error::other),
     }
 }
 

@@ -11,7 +11,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use grevy_proto::Zxid;
 use grevy_storage::DiskError;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tracing::warn;
 
 /// Most bytes of log in an answer, unless a single transaction is longer.
@@ -39,6 +39,14 @@ pub(super) async fn run(admin: &Admin, command: &str, query: &Query) -> Response
         return refuse(StatusCode::BAD_REQUEST, text);
     };
     let parts = admin.parts().clone();
+    if let Some(seconds) = query.get("again") {
+        let Ok(pause) = seconds.parse().map(Duration::from_secs) else {
+            let text = "Name the seconds until the next copy, such as &again=60";
+            return refuse(StatusCode::BAD_REQUEST, text);
+        };
+        let reprieve = &parts.storage.snapshots.reprieve;
+        reprieve.expect_copy(pause, Instant::now());
+    }
     let made = admin.0.log_copies.make(move || match copy(&parts, after) {
         Ok((log, copied)) => (log.into(), Ok(copied)),
         Err(refusal) => (Bytes::new(), Err(refusal)),

@@ -15,6 +15,7 @@ pub(crate) mod origin;
 pub mod purging;
 pub mod recovery;
 pub mod replaced;
+mod reprieve;
 pub mod run_number;
 pub mod shared;
 pub mod snapshot_board;

@@ -22,6 +22,8 @@ const GRACE: Duration = Duration::from_secs(5);
 const COPIED_PER_SECOND: u64 = 20 << 20;
 /// Bytes of superseded snapshots that may stay for such programs, however many snapshots these are.
 const SPARED_BYTES: u64 = 1 << 30;
+/// Bytes that must be free, beyond the size of the retained snapshots, for files to wait for a backup.
+const ROOM: u64 = 4 << 30;
 
 /// When purging is tried again after it failed, if no snapshot comes before.
 const RETRY: Duration = Duration::from_secs(30);
@@ -153,11 +155,17 @@ pub fn make_room(
     }
 }
 
-/// Estimates how long copying all needed files takes.
+/// Estimates how long copying all needed files takes, or returns the longer time that a backup has asked for.
 fn grace(shared: &Shared) -> Duration {
-    let retained = u64::from(shared.config.storage.retained_snapshots);
-    let all = newest_len(shared).saturating_mul(retained);
-    GRACE + Duration::from_secs(all / COPIED_PER_SECOND)
+    let storage = &shared.config.storage;
+    let all = newest_len(shared).saturating_mul(storage.retained_snapshots.into());
+    let copying = GRACE + Duration::from_secs(all / COPIED_PER_SECOND);
+    let asked = shared.snapshots.reprieve.time(Instant::now());
+    let has_room = |dir| replaced::free(dir).is_none_or(|free| free.saturating_sub(all) > ROOM);
+    match asked > copying && has_room(&storage.data_log_dir) && has_room(&storage.data_dir) {
+        true => asked,
+        false => copying,
+    }
 }
 
 /// Logs which files of a former server stay. ZooKeeper deletes nothing unless it is told to, so

@@ -1,5 +1,6 @@
 //! The outcome of snapshots. Threads that write snapshots report here, and others wait here.
 
+use super::reprieve::Reprieve;
 use grevy_proto::Zxid;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -33,6 +34,8 @@ pub struct SnapshotBoard {
     outcome: watch::Sender<Outcome>,
     /// Counts the beginnings and the ends of the snapshot thread's operations of the disk.
     edges: AtomicU64,
+    /// Delays the deletion of the files that snapshots supersede.
+    pub(crate) reprieve: Reprieve,
 }
 
 impl SnapshotBoard {

@@ -3,11 +3,16 @@
 use super::admin_server::AdminServer;
 use crate::ensemble::members;
 use crate::exit::{Exit, Failure};
+use crate::files::filter;
 use crate::znodes::connection::{COMMON, Target, no_server};
 use clap::Args;
 use grevy_cli::address::ConnectString;
-use grevy_proto::HostPort;
+use grevy_proto::{HostPort, Zxid};
 use serde_json::{Map, Value};
+use std::time::{Duration, Instant};
+
+/// Time for followers to get what the leader had committed when a backup began.
+const CATCHING_UP: Duration = Duration::from_secs(2);
 
 /// Options for the admin servers.
 #[derive(Debug, Args)]
@@ -82,14 +87,25 @@ impl Admin {
         Ok(addresses)
     }
 
-    /// Returns the admin servers, those first that have least to do: followers. Leaves out servers in read-only
+    /// Returns the admin servers, those first that have least to do: followers, unless these lag. Leaves out servers in read-only
     /// mode while another one answers, because their data may be old.
     pub fn quietest(&self) -> Result<Vec<AdminServer>, Failure> {
         let ask = |server: AdminServer| {
-            let facts = server.facts("ensemble");
-            (facts.map_or(Rank::Silent, |(_, it)| Rank::of(&it)), server)
+            let facts = server.facts("ensemble").ok().map(|(_, facts)| facts);
+            let rank = facts.as_ref().map_or(Rank::Silent, Rank::of);
+            (rank, facts.as_ref().and_then(committed), server)
         };
-        Ok(by_rank(self.servers()?.into_iter().map(ask).collect()))
+        let all: Vec<_> = self.servers()?.into_iter().map(ask).collect();
+        let leaders = all.iter().filter(|(rank, ..)| *rank == Rank::Busy);
+        let needed = leaders.filter_map(|(_, zxid, _)| *zxid).max();
+        let end = Instant::now() + CATCHING_UP;
+        let judge = |(rank, has, server)| match rank {
+            Rank::Quiet if has < needed && !catches_up(&server, needed, end) => {
+                (Rank::Behind, server)
+            }
+            _ => (rank, server),
+        };
+        Ok(by_rank(all.into_iter().map(judge).collect()))
     }
 
     /// Finds the server that leads.
@@ -125,6 +141,8 @@ pub fn role(server: &AdminServer) -> Result<Role, Failure> {
 enum Rank {
     Quiet,
     Busy,
+    /// The server lacks writes that the leader has acknowledged.
+    Behind,
     ReadOnly,
     Silent,
 }
@@ -138,6 +156,24 @@ impl Rank {
             Role::Leads | Role::ZooKeeper => Self::Busy,
         }
     }
+}
+
+fn committed(facts: &Map<String, Value>) -> Option<Zxid> {
+    filter::zxid(facts.get("committed_zxid")?.as_str()?).ok()
+}
+
+/// Waits until a server has the `needed` transactions. Returns `false` if it still lacks them at `end`.
+fn catches_up(server: &AdminServer, needed: Option<Zxid>, end: Instant) -> bool {
+    while let Ok((_, facts)) = server.facts("ensemble") {
+        if committed(&facts) >= needed {
+            return true;
+        }
+        if Instant::now() >= end {
+            break;
+        }
+        std::thread::sleep(CATCHING_UP / 20);
+    }
+    false
 }
 
 fn by_rank<T>(mut servers: Vec<(Rank, T)>) -> Vec<T> {

@@ -18,6 +18,7 @@ use jiff::Timestamp;
 use std::fs;
 use std::io;
 use std::path::Path;
+use std::time::Duration;
 
 /// The reason why a part of the log is missing.
 pub struct Gap {
@@ -25,6 +26,14 @@ pub struct Gap {
     pub why: Failure,
     /// Whether it is certain that no later copy closes the gap.
     pub is_final: bool,
+}
+
+/// The servers to copy from.
+#[derive(Clone, Copy)]
+pub struct Sources<'a> {
+    pub servers: &'a [AdminServer],
+    /// The time until the next copy, if one is planned. A server keeps its log for that copy.
+    pub again: Option<Duration>,
 }
 
 /// The reason why the log was not copied from a server.
@@ -53,10 +62,10 @@ struct Start<'a> {
 }
 
 /// Copies the log from the end of what the place has. If no server has that any more, begins anew behind
-/// the newest backup, and returns the reason. `taken`: the name of a backup that `servers` have just handed out.
+/// the newest backup, and returns the reason. `taken`: the name of a backup that the servers have just handed out.
 pub fn follow(
     place: &Place,
-    servers: &[AdminServer],
+    sources: Sources<'_>,
     taken: Option<&str>,
 ) -> Result<Option<Gap>, Failure> {
     let backups = prune::backups(place)?;
@@ -74,7 +83,7 @@ pub fn follow(
             until: chain.until(),
             chain: Some(chain),
         };
-        match copy(place, servers, start)? {
+        match copy(place, sources, start)? {
             None => return Ok(None),
             why => missing = why,
         }
@@ -101,7 +110,7 @@ pub fn follow(
         until: histories.next_time(),
         chain: None,
     };
-    Ok(copy(place, servers, start)?.or(missing))
+    Ok(copy(place, sources, start)?.or(missing))
 }
 
 /// Whether a server has decided `zxid` later than `time`. A server that does not tell it shows nothing.
@@ -123,10 +132,10 @@ fn time_in(head: &Head, name: &str) -> Option<Timestamp> {
 }
 
 /// Copies the log from the first server that has it. Returns why no server did.
-fn copy(place: &Place, servers: &[AdminServer], start: Start<'_>) -> Result<Option<Gap>, Failure> {
+fn copy(place: &Place, sources: Sources<'_>, start: Start<'_>) -> Result<Option<Gap>, Failure> {
     let (mut first, mut apart) = (None, None);
-    for server in servers {
-        match copy_from(place, server, start) {
+    for server in sources.servers {
+        match copy_from(place, server, start, sources.again) {
             Ok(()) => return Ok(None),
             Err(Why::Place(failure)) => return Err(failure),
             Err(Why::Missing(failure)) => drop(first.get_or_insert(failure)),
@@ -137,7 +146,12 @@ fn copy(place: &Place, servers: &[AdminServer], start: Start<'_>) -> Result<Opti
     Ok(apart.or(first).map(|why| Gap { why, is_final }))
 }
 
-fn copy_from(place: &Place, server: &AdminServer, start: Start<'_>) -> Result<(), Why> {
+fn copy_from(
+    place: &Place,
+    server: &AdminServer,
+    start: Start<'_>,
+    again: Option<Duration>,
+) -> Result<(), Why> {
     let Start {
         mut after,
         mut decided_by,
@@ -152,11 +166,12 @@ fn copy_from(place: &Place, server: &AdminServer, start: Start<'_>) -> Result<()
         let text = format!("{} {text}", server.address);
         Why::Missing(Failure::new(Exit::Refused, text))
     };
+    let again = again.map_or(String::new(), |it| format!("&again={}", it.as_secs()));
     loop {
-        let command = format!("transactions?after={after}");
+        let command = format!("transactions?after={after}{again}");
         let received = Received::new(server, &command, place, &folder);
         let mut received = received.map_err(|failure| match failure.exit {
-            Exit::Usage => Why::Place(failure),
+            Exit::Usage | Exit::Interrupted => Why::Place(failure),
             _ => Why::Missing(failure),
         })?;
         if received.head.status != 200 {

@@ -6,6 +6,7 @@ use super::leftovers;
 use super::place::Place;
 use super::steady::SteadyWriter;
 use crate::exit::{Exit, Failure};
+use crate::interrupt;
 use crate::replace::Replacement;
 use serde_json::{Map, Value};
 use std::io::Write;
@@ -30,6 +31,7 @@ impl Received {
         place: &Place,
         directory: &Path,
     ) -> Result<Self, Failure> {
+        interrupt::check()?;
         leftovers::delete(directory, |name| {
             name.starts_with(".snapshot.unfinished.grevy-")
         });

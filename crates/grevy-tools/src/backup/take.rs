@@ -4,16 +4,17 @@ use super::admin::{self, Admin};
 use super::admin_server::AdminServer;
 use super::histories::Histories;
 use super::history::FOLDER;
-use super::log::{self, Gap};
+use super::log::{self, Gap, Sources};
 use super::place::Place;
 use super::prune::{self, Pruned, delete_old};
 use super::receive::Received;
+use super::schedule::Schedule;
 use super::steady::SteadyReader;
 use crate::events::{Event, Events};
 use crate::exit::{Exit, Failure};
 use crate::files::filter;
 use crate::files::replay::{self, Replay};
-use crate::output;
+use crate::{interrupt, output};
 use clap::Args;
 use grevy_proto::Zxid;
 use grevy_storage::names;
@@ -70,34 +71,34 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
     let Some(every) = arguments.every else {
         return back_up(arguments, out).map(|()| Exit::Done);
     };
-    let events = Events::new()?;
+    // Signals must also end an attempt whose server hangs.
+    interrupt::listen(|| {})?;
+    let events = Events::in_background()?;
     // A failure that lasts is told once between two backups.
     let mut told = None;
-    let mut next = Instant::now();
+    let mut schedule = Schedule::new(every, Instant::now());
     loop {
-        let now = Instant::now();
-        let done = match now >= next {
+        let done = match schedule.begins(Instant::now()) {
             true => {
-                next = now + every;
                 told = None;
-                back_up(arguments, out)
+                back_up(arguments, out).inspect_err(|_| schedule.retry(Instant::now()))
             }
             false => follow(arguments),
         };
         // The next attempt may succeed.
         if let Err(failure) = done {
-            if failure.exit == Exit::ClosedPipe {
+            if matches!(failure.exit, Exit::ClosedPipe | Exit::Interrupted) {
                 return Err(failure);
             }
             if told.as_ref() != Some(&failure) {
-                eprintln!("grevy: {failure}; the next attempt follows on schedule");
+                eprintln!("grevy: {failure}; another attempt follows");
             }
             told = Some(failure);
         }
         out.flush()?;
         let pause = match arguments.no_log {
-            true => next,
-            false => next.min(Instant::now() + arguments.log_every),
+            true => schedule.next(),
+            false => schedule.next().min(Instant::now() + arguments.log_every),
         };
         while let Some(event) = events.next(Some(pause)) {
             if let Event::Signal(_) = event {
@@ -174,7 +175,10 @@ fn add_log(
 ) -> Result<Option<Gap>, Failure> {
     match arguments.no_log {
         true => Ok(None),
-        false => log::follow(place, servers, taken),
+        false => {
+            let again = arguments.every.map(|it| it.min(arguments.log_every));
+            log::follow(place, Sources { servers, again }, taken)
+        }
     }
 }
 

@@ -38,6 +38,9 @@ const ONE_LOOK: Duration = Duration::from_secs(2);
 /// Time to try to release the lock. After that, it ends with the session timeout.
 const GIVING_BACK: Duration = Duration::from_secs(2);
 
+/// Time for standard error to take a message while the lock may be held.
+const PRINTING: Duration = Duration::from_secs(1);
+
 const NO_SERVER: &str = "timed out: no server answers";
 const IS_TAKEN: &str = "timed out: another process holds it";
 
@@ -259,13 +262,14 @@ impl<O: Office> Holder<'_, O> {
         let wanted = self.terms.grace();
         let grace = tenure.notice().min(wanted);
         if grace < wanted {
-            say(format_args!(
+            say_briefly(format!(
                 "the session may expire after {} ms, so the command gets {} ms to end \
                  instead of {}; use a longer --timeout to give it more time",
                 grace.as_millis() * 2,
                 grace.as_millis(),
                 wanted.as_millis()
-            ));
+            ))
+            .await;
         }
         let words = &self.terms.command;
         let (program, arguments) = words
@@ -341,11 +345,9 @@ async fn end_lost(
         ),
         Doubt::SessionOver => ("the session was lost".to_owned(), Instant::now() + grace),
     };
-    // Prints on its own thread, because a reader of stderr that hangs must not delay the end of the
-    // command.
-    let told = std::thread::spawn(move || say(format_args!("{why}; ending the command")));
+    let told = say_briefly(format!("{why}; ending the command"));
     job.end(until).await;
-    drop(told.join());
+    told.await;
     Ran {
         exit_code: LOST,
         message: None,
@@ -372,11 +374,23 @@ async fn give_back(held: Hold, client: &Client) {
         }
     };
     if timeout(GIVING_BACK, given_back).await.is_err() {
-        say(format_args!(
+        say_briefly(format!(
             "could not delete {path}, because no server answers; it disappears when the session \
              expires"
-        ));
+        ))
+        .await;
     }
+}
+
+/// Begins to print a message on another thread. The result waits a moment at most: a reader of stderr that hangs must not keep
+/// the command running, or the lock held.
+fn say_briefly(text: String) -> impl Future<Output = ()> {
+    let (printed, is_printed) = tokio::sync::oneshot::channel::<()>();
+    drop(std::thread::Builder::new().spawn(move || {
+        say(format_args!("{text}"));
+        drop(printed);
+    }));
+    async { drop(timeout(PRINTING, is_printed).await) }
 }
 
 fn no_signals(error: &std::io::Error) -> Ran {

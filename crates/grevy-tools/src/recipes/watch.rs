@@ -5,8 +5,8 @@ mod goal;
 use super::child::{Child, FAILED, Ran};
 use crate::events::{Event, Events};
 use crate::exit::{At, Failure};
-use crate::output;
 use crate::znodes::connection::{SERVER, Target, no_server, znode_path};
+use crate::{interrupt, output};
 use clap::Args;
 use goal::Goal;
 use grevy_client::blocking::Client;
@@ -79,7 +79,11 @@ struct Changes<'a> {
 
 /// Watches until the goal is reached or a signal arrives.
 pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Ran, Failure> {
-    let events = Events::new()?;
+    let events = match arguments.command.is_empty() {
+        // Signals must also end a watch whose reader hangs.
+        true => interrupt::listen_with_number().and_then(|()| Events::in_background())?,
+        false => Events::new()?,
+    };
     let mut first = true;
     let mut goal = arguments.goal;
     loop {

@@ -1,11 +1,14 @@
 //! Tests backups and restores of running servers.
 
 use crate::ensemble::free_ports;
-use crate::test_server::{TestServer, directory, finish, grevy};
-use serde_json::Value;
+use crate::test_server::{PATIENCE, TestServer, directory, exit_code, finish, grevy, terminate};
+use serde_json::{Value, json};
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpListener;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::process::Stdio;
+use std::sync::mpsc::{Receiver, channel};
+use std::time::Duration;
 
 /// Starts a server with an admin port, and returns it with the option for that port.
 fn start(name: &str) -> (TestServer, String) {
@@ -539,6 +542,78 @@ fn restores_that_may_have_taken_effect_are_not_repeated() {
     let (code, _, told) = finish(grevy(&words));
     assert_eq!(code, 7, "{told}");
     assert!(told.contains("See with --dry-run"), "{told}");
+}
+
+/// Starts an admin server that tells the same `facts` for `ensemble` each time. Returns its address, and the other requests,
+/// which get no answers.
+fn mock_admin(facts: Value) -> (SocketAddr, Receiver<TcpStream>) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = listener.local_addr().expect("its address");
+    let (sender, others) = channel();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let mut request = vec![0; 4096];
+            let len = stream.read(&mut request).expect("a request");
+            match request[..len].starts_with(b"GET /commands/ensemble") {
+                true => write!(stream, "HTTP/1.0 200 OK\r\n\r\n{facts}").expect("it is wanted"),
+                false => drop(sender.send(stream)),
+            }
+        }
+    });
+    (address, others)
+}
+
+#[test]
+fn a_backup_asks_no_follower_that_lacks_acknowledged_writes() {
+    let folder = directory("backups-behind").display().to_string();
+    let servers = [
+        ("following", "0x5"),
+        ("leading", "0x7"),
+        ("following", "0x7"),
+    ];
+    let facts = |(state, zxid)| json!({ "member": true, "state": state, "committed_zxid": zxid });
+    let [(behind, hung), (leader, _), (level, asked)] = servers.map(facts).map(mock_admin);
+    let admin = format!("--admin={behind},{leader},{level}");
+    let backup = grevy(&["backup", &folder, &admin]).spawn();
+    let mut child = backup.expect("the command can be run");
+    let request = asked.recv_timeout(PATIENCE);
+    terminate(&child);
+    exit_code(&mut child);
+    assert!(request.is_ok() && hung.try_recv().is_err());
+}
+
+#[test]
+fn a_signal_ends_regular_backups_while_a_server_hangs() {
+    let backups = directory("backups-hung");
+    let (address, asked) = mock_admin(json!({ "member": false }));
+    let (folder, admin) = (backups.display().to_string(), format!("--admin={address}"));
+    let backup = grevy(&["backup", &folder, "--every", "1h", &admin]).spawn();
+    let mut child = backup.expect("the command can be run");
+    let _request = asked.recv_timeout(PATIENCE).expect("a request");
+    terminate(&child);
+    assert_eq!(exit_code(&mut child), Some(130));
+    assert_eq!(fs::read_dir(backups).expect("the folder").count(), 0);
+}
+
+#[test]
+fn a_burst_of_writes_between_two_copies_leaves_no_gap_in_the_log() {
+    let (server, port) = start_with("backup-burst", "snapCount=4\n");
+    let backups = directory("backups-burst");
+    let folder = backups.display().to_string();
+    let mut regular = server.command(&["backup", &folder, "--every", "1d", &port]);
+    let mut child = regular.stdout(Stdio::piped()).spawn().expect("it runs");
+    let mut told = BufReader::new(child.stdout.take().expect("it is piped"));
+    told.read_line(&mut String::new()).expect("a backup");
+    terminate(&child);
+    exit_code(&mut child);
+    for number in 0..15 {
+        server.ok(&["create", &format!("/{number}")]);
+    }
+    // No event tells that files stay. Without a backup, they go after five seconds.
+    std::thread::sleep(Duration::from_secs(7));
+    let told = server.ok(&["backup", &folder, &port, "--output", "json"]);
+    let told: Value = serde_json::from_str(&told).expect("JSON");
+    assert_eq!(told["missingLog"], Value::Null);
 }
 
 #[test]

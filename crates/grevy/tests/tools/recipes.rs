@@ -1,8 +1,10 @@
 //! Tests commands that run other commands, with several processes and server failures.
 
-use crate::test_server::{TestServer, finish, grevy, signal, terminate};
+use crate::test_server::{TestServer, exit_code, finish, grevy, signal, terminate};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -285,6 +287,44 @@ fn lost_lock_ends_the_command_although_no_message_can_be_printed() {
     assert_eq!(child.wait().expect("it ends").code(), Some(123));
 }
 
+/// Returns the ends of a stream that takes no more.
+fn full_stream() -> (Stdio, UnixStream) {
+    let (mut writer, reader) = UnixStream::pair().expect("two sockets");
+    writer.set_nonblocking(true).expect("a socket");
+    while writer.write(&[0; 4096]).is_ok() {}
+    writer.set_nonblocking(false).expect("a socket");
+    (OwnedFd::from(writer).into(), reader)
+}
+
+#[test]
+fn a_lost_lock_is_given_up_although_the_reader_of_messages_hangs() {
+    let server = TestServer::new("stuck-stderr");
+    let (full, _reader) = full_stream();
+    let mut child = server
+        .command(&["lock", "/l", "--", "sh", "-c", "echo; exec sleep 60"])
+        .stdout(Stdio::piped())
+        .stderr(full)
+        .spawn()
+        .expect("the command can be run");
+    let mut stdout = BufReader::new(child.stdout.take().expect("it is piped"));
+    stdout.read_line(&mut String::new()).expect("it prints");
+    let node = server.ok(&["ls", "/l"]);
+    server.ok(&["rm", &format!("/l/{}", node.trim_end())]);
+    assert_eq!(exit_code(&mut child), Some(123));
+}
+
+#[test]
+fn a_signal_ends_a_watch_whose_reader_hangs() {
+    let server = TestServer::new("stuck-watch");
+    let (full, _reader) = full_stream();
+    let watch = server.command(&["watch", "/w"]).stdout(full).spawn();
+    let mut child = watch.expect("the command can be run");
+    wait_for(&server, "wchs", "Total watches:1");
+    server.ok(&["create", "/w"]);
+    terminate(&child);
+    assert_eq!(exit_code(&mut child), Some(143));
+}
+
 #[test]
 fn lock_ends_with_its_command_although_the_parent_ignores_sigchld() {
     let server = TestServer::new("no-sigchld");
@@ -293,12 +333,7 @@ fn lock_ends_with_its_command_although_the_parent_ignores_sigchld() {
         .args(["-c", script, env!("CARGO_BIN_EXE_grevy"), &server.address])
         .spawn()
         .expect("bash can be run");
-    let end = Instant::now() + crate::test_server::PATIENCE;
-    while child.try_wait().expect("it is a child").is_none() && Instant::now() < end {
-        std::thread::sleep(Duration::from_millis(10));
-    }
-    child.kill().expect("it has ended or can be killed");
-    assert_eq!(child.wait().expect("it ends").code(), Some(7));
+    assert_eq!(exit_code(&mut child), Some(7));
 }
 
 /// Makes an attempt, and a second one if a very busy machine has used up the two seconds that a command gives it.

@@ -208,6 +208,16 @@ pub fn terminate(child: &Child) {
     signal(child, "TERM");
 }
 
+/// Waits for the end of a process. Returns `None` if that takes too long, and kills the process then.
+pub fn exit_code(child: &mut Child) -> Option<i32> {
+    let end = Instant::now() + PATIENCE;
+    while child.try_wait().expect("it is a child").is_none() && Instant::now() < end {
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    child.kill().expect("it has ended or can be killed");
+    child.wait().expect("it ends").code()
+}
+
 /// Sends the named signal.
 pub fn signal(child: &Child, name: &str) {
     let id = child.id().to_string();
