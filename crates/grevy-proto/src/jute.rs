@@ -161,6 +161,15 @@ pub(crate) fn text(bytes: &[u8]) -> Cow<'_, str> {
     }
 }
 
+/// The most bytes by which `text` is longer than on the wire. The replacement for a malformed byte takes three.
+#[inline]
+pub fn growth_by_decoding(text: &str) -> usize {
+    match text.is_ascii() {
+        true => 0,
+        false => 2 * text.matches(char::REPLACEMENT_CHARACTER).count(),
+    }
+}
+
 /// A value with a jute representation.
 pub trait Encode {
     /// Appends the representation to `out`.

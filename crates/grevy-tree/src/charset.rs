@@ -178,7 +178,14 @@ impl Tree {
     fn strange_paths(&self) -> BTreeSet<u32> {
         let ids = 0..self.arena.end();
         let named = ids.filter(|&id| self.arena.contains(id) && !self.arena.name(id).is_ascii());
-        named.flat_map(|id| self.arena.subtree(id)).collect()
+        let (mut strange, mut next) = (BTreeSet::new(), named.collect::<Vec<_>>());
+        // Such names may lie below each other, and no subtree is visited twice.
+        while let Some(id) = next.pop() {
+            if strange.insert(id) {
+                next.extend_from_slice(self.arena.node(id).children());
+            }
+        }
+        strange
     }
 
     /// The encoding that was found last.

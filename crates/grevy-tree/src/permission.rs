@@ -20,6 +20,7 @@ use alloc::vec::Vec;
 use core::hash::BuildHasher as _;
 use foldhash::fast::FixedState;
 use grevy_proto::acl::perms;
+use grevy_proto::jute::growth_by_decoding;
 use grevy_proto::{Acl, ErrorCode, Id};
 use list::Index;
 
@@ -97,11 +98,11 @@ impl Schemes {
     /// Returns the list that a znode gets when a client with `ids` asks for `acl`: without
     /// duplicates, and with `auth` replaced by the client's authenticated ids.
     ///
-    /// `room`: the number of bytes that `auth` may still add to this request. It is counted down.
+    /// `room`: the number of bytes that `auth` and malformed UTF-8 may still add to this request. It is counted down.
     ///
     /// # Errors
     /// `InvalidAcl`: the list is empty, names an unknown scheme, or has an id that does not fit its
-    /// scheme. Or it uses `auth`, and the client is not authenticated or `room` is used up.
+    /// scheme. Or it uses `auth`, and the client is not authenticated. Or `room` is used up.
     pub fn fixup(
         &self,
         mut acl: Vec<Acl>,
@@ -112,6 +113,8 @@ impl Schemes {
             return Err(ErrorCode::InvalidAcl);
         }
         remove_duplicates(&mut acl);
+        let growth = acl.iter().map(|it| growth_by_decoding(&it.id.id)).sum();
+        *room = room.checked_sub(growth).ok_or(ErrorCode::InvalidAcl)?;
         if acl.iter().all(|entry| entry.id.scheme != "auth") {
             return match acl.iter().all(|entry| self.is_valid(&entry.id)) {
                 true => Ok(acl),

@@ -20,6 +20,8 @@ const SEQUENCE_DIGITS: usize = 11;
 /// Total [`size`] of a session's applied [long](LONG_PATH) ephemeral paths from which on further long ones are refused. The tree stores
 /// each name once, but the end of the session needs all whole paths. They must exhaust neither the leader's memory nor `syncLimit`.
 const LONG_EPHEMERAL_PATHS: usize = 64 << 20;
+/// Total size of all its applied ephemeral paths from which on any further one is refused.
+const EPHEMERAL_PATHS: usize = 256 << 20;
 
 impl Preparer<'_> {
     /// Prepares a create. `ttl`: in ms; only createTTL has one.
@@ -59,16 +61,20 @@ impl Preparer<'_> {
         if let EphemeralType::Ephemeral(_) = parent.kind(self.tree.config()) {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
-        if mode.is_ephemeral()
-            && size(&path, None) > LONG_PATH as i64
-            && self.tree.long_ephemeral_paths_len(self.context.session) >= LONG_EPHEMERAL_PATHS
-        {
+        if mode.is_ephemeral() && self.has_too_many_ephemerals_for(&path) {
             return Err(ErrorCode::BadArguments);
         }
         let data_len = request.data.map_or(0, <[u8]>::len);
         self.check_quota(&path, data_len as i64, 1)?;
         let count = parent_stat.cversion.wrapping_add(1);
         Ok(self.add(path, request.data, acl, kind, count))
+    }
+
+    fn has_too_many_ephemerals_for(&self, path: &str) -> bool {
+        let session = self.context.session;
+        self.tree.ephemeral_paths_len(session) >= EPHEMERAL_PATHS
+            || size(path, None) > LONG_PATH as i64
+                && self.tree.long_ephemeral_paths_len(session) >= LONG_EPHEMERAL_PATHS
     }
 
     /// Records a new znode, whose parent exists, and updates the parent. `count`: the number of

@@ -14,6 +14,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use grevy_proto::acl::perms;
 use grevy_proto::dialect::{Part, Recursive, decode_parts, judge};
+use grevy_proto::jute::growth_by_decoding;
 use grevy_proto::multi::MultiOp;
 use grevy_proto::request::{Create, CreateMode, Delete};
 use grevy_proto::txn::{CheckTxn, DeleteTxn, Txn};
@@ -124,10 +125,17 @@ impl Preparer<'_> {
     fn try_remove<'r>(&mut self, delete: &Delete<'r>) -> Result<Txn<'r>, ErrorCode> {
         match self.delete(delete) {
             Err(ErrorCode::NoNode | ErrorCode::BadVersion | ErrorCode::NotEmpty) => {
-                Ok(nothing(delete.path.clone()))
+                self.nothing_at_any(delete.path.clone())
             }
             result => result,
         }
+    }
+
+    /// Like [`nothing`], for a path that may be invalid, and longer than in the request.
+    fn nothing_at_any<'r>(&mut self, path: Cow<'r, str>) -> Result<Txn<'r>, ErrorCode> {
+        let left = self.room.checked_sub(growth_by_decoding(&path));
+        self.room = left.ok_or(ErrorCode::BadArguments)?;
+        Ok(nothing(path))
     }
 
     /// Deletes a znode with everything below it. Refuses with `NotEmpty` if there are more znodes than
@@ -144,7 +152,7 @@ impl Preparer<'_> {
             self.permit(parent, perms::DELETE)?;
         }
         if parent.is_none() || self.look(self.at(top)).is_none() {
-            txns.push(nothing(request.path.clone()));
+            txns.push(self.nothing_at_any(request.path.clone())?);
             return Ok(());
         }
         let mut paths = self.subtree(top, request.limit())?;

@@ -57,7 +57,7 @@ pub struct PrepareConfig {
     /// may exceed it, since that server may have another limit.
     pub request_bytes: usize,
     /// The number of bytes that a transaction may be longer than its request, because of `auth` in
-    /// lists and sequence numbers. Also limits the list of a session's ephemeral znodes. Together
+    /// lists, malformed UTF-8 and sequence numbers. Also limits the list of a session's ephemeral znodes. Together
     /// with the request and some 100 bytes, this must be less than each member accepts as one
     /// record (ZOOKEEPER-4306).
     pub expansion_bytes: usize,

@@ -4,6 +4,7 @@ mod acl;
 mod basics;
 mod dialect;
 mod draft;
+mod malformed;
 mod multi;
 mod pipelining;
 mod quota;

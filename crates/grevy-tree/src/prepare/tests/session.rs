@@ -381,3 +381,17 @@ fn a_session_with_64_mib_of_long_ephemeral_paths_gets_no_further_long_one() {
         assert_eq!(is_accepted(request), expected, "{request}");
     }
 }
+
+#[test]
+fn a_session_with_256_mib_of_ephemeral_paths_gets_no_further_one() {
+    let mut leader = Leader::new();
+    let parent = format!("/{}", "p".repeat((1 << 19) - 5));
+    leader.propose(&format!("create {parent}"));
+    // Only applied znodes count, so these pass the limit for long paths.
+    for number in 0..512 {
+        leader.propose(&format!("create {parent}/{number:03} flags=1"));
+    }
+    leader.apply_all();
+    assert_eq!(leader.propose("create /a flags=1"), "error BadArguments");
+    assert!(!leader.propose("create /a flags=1 s=2").contains("error"));
+}
