@@ -20,6 +20,8 @@ use search::Search;
 
 /// Least time between two searches for the sessions that a learner has heard, for each session. A search takes a tenth of it.
 const REPORT_REST: Duration = Duration::from_micros(5);
+/// Number of signs from which on repeats are left out. A leader takes 174,000 in one report.
+const MANY_SIGNS: usize = 50_000;
 /// Longest wait of a Java client between two attempts at the same server.
 const RETRY: Duration = Duration::from_secs(2);
 
@@ -182,7 +184,7 @@ impl Node {
     /// Returns the sessions for a report, and finishes the search for that.
     fn report(&mut self, now: Now, clients: &impl Clients, search: Option<Search>) -> Vec<Sign> {
         self.expect_ping(now.time);
-        let mut heard = core::mem::take(&mut self.also_heard);
+        let mut heard = without_many_repeats(core::mem::take(&mut self.also_heard));
         if let Some(search) = search {
             let searched = core::mem::replace(&mut self.reported, search.began);
             heard.extend(search.finish(now.time, &self.clock, clients));
@@ -218,7 +220,9 @@ impl Node {
     /// only two thirds of a timeout after their last answer, which no report may have told of.
     pub(crate) fn learner_lost(&mut self, now: Now, link: LinkId) {
         let last = self.reports.get(&link).filter(|_| self.peer.leads());
-        if let Some(last) = last.filter(|last| now.time - **last > self.config.tick) {
+        // The link may end sooner than after a tick, by `grevy.peerTimeoutMs`.
+        let silence = self.peer.ping_interval() * 2;
+        if let Some(last) = last.filter(|last| now.time - **last > silence) {
             self.clock.allow_for_lost_report(link, *last);
         }
     }
@@ -233,6 +237,17 @@ impl Node {
     }
 }
 
+/// Keeps only the latest sign of each session if there are many. Observers go on reporting while the link to the leader stands still,
+/// and the leader refuses a very long report.
+fn without_many_repeats(signs: Vec<Sign>) -> Vec<Sign> {
+    if signs.len() < MANY_SIGNS {
+        return signs;
+    }
+    let mut latest = BTreeMap::new();
+    keep_latest(&mut latest, &signs);
+    latest.into_values().collect()
+}
+
 /// Adds signs, and keeps the latest one of each session.
 fn keep_latest(all: &mut BTreeMap<SessionId, Sign>, more: &[Sign]) {
     for sign in more {
@@ -242,5 +257,19 @@ fn keep_latest(all: &mut BTreeMap<SessionId, Sign>, more: &[Sign]) {
         {
             all.insert(sign.session, *sign);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_reports_of_observers_name_each_session_once_with_its_last_sign() {
+        let sign = |at| move |id| Sign::new(SessionId(id), RETRY, Time(at));
+        let signs = (1..=9).flat_map(|at| (0..20_000).map(sign(at)));
+        let left = without_many_repeats(signs.collect());
+        assert_eq!(left.len(), 20_000);
+        assert!(left.iter().all(|it| it.at == Time(9)));
     }
 }

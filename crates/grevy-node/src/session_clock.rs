@@ -194,6 +194,9 @@ impl SessionClock {
         let entry = self.sessions.get_mut(&session);
         if let Some(entry) = entry.filter(|entry| entry.owner.is_none()) {
             entry.reporter.get_or_insert(link);
+            if entry.timeout() < self.tick {
+                entry.put_off(session, entry.deadline + self.tick, &mut self.deadlines);
+            }
         }
     }
 
@@ -203,6 +206,7 @@ impl SessionClock {
             entry.timeout_ms = millis(timeout);
             entry.reporter = Some(link);
             self.heard(session, now);
+            self.put_off(session, self.deadline_for_reports(now, timeout));
         }
     }
 
@@ -216,7 +220,7 @@ impl SessionClock {
         heard: Time,
         reports: &BTreeMap<LinkId, Time>,
     ) {
-        let deadline = self.deadline(heard, timeout);
+        let deadline = self.deadline_for_reports(heard, timeout);
         // A report names thousands of sessions, so each is looked up only once.
         let Some(entry) = self.sessions.get_mut(&session).filter(|e| !e.closing) else {
             return;
@@ -616,6 +620,11 @@ impl SessionClock {
 
     fn deadline(&self, heard: Time, timeout: Duration) -> Time {
         next_tick(heard + timeout, self.tick)
+    }
+
+    /// The deadline of a session at a learner. Reports come twice a tick, which is too seldom for a shorter timeout than a tick.
+    fn deadline_for_reports(&self, heard: Time, timeout: Duration) -> Time {
+        self.deadline(heard, timeout.max(self.tick))
     }
 }
 

@@ -230,6 +230,40 @@ fn a_ping_that_a_silent_learner_has_not_reported_still_counts() {
 }
 
 #[test]
+fn an_unreported_ping_counts_with_a_peer_timeout_below_a_tick() {
+    let (mut cluster, [leader, at, _]) = started(|it| it.limits.silence = Some(TICK * 3 / 4));
+    let client = cluster.ask_with_timeout(at, SessionId::NONE, false, 30_000);
+    cluster.run_for(Duration::from_secs(10));
+    let session = cluster.session(at, client).unwrap();
+    cluster.request(at, client, OpCode::Ping, &[]);
+    cluster.behind.insert(at);
+    cluster.run_for(TICK * 3 / 4);
+    cluster.kill(at);
+    cluster.run_for(Duration::from_secs(28));
+    assert!(cluster.knows_session(leader, session));
+}
+
+#[test]
+fn a_session_that_is_shorter_than_the_interval_of_reports_lives_at_a_learner() {
+    let step = Duration::from_millis(30);
+    for offset in (0..20).map(|number| TICK * number / 20) {
+        let (mut cluster, [leader, at, _]) =
+            started(|it| it.configure(|config| config.min_session_timeout = step * 3));
+        cluster.run_for(offset);
+        let client = cluster.ask_with_timeout(at, SessionId::NONE, false, 90);
+        cluster.finish_all();
+        let session = cluster.session(at, client).unwrap();
+        for _ in 0..60 {
+            cluster.run_for(step);
+            assert!(cluster.knows_session(leader, session), "{offset:?}");
+            cluster.request(at, client, OpCode::Ping, &[]);
+        }
+        cluster.run_for(TICK * 3);
+        assert!(!cluster.knows_session(leader, session), "{offset:?}");
+    }
+}
+
+#[test]
 fn a_learner_that_stops_in_order_reports_its_last_pings() {
     let (mut cluster, [leader, at, _]) = started(|_| ());
     let client = cluster.ask_with_timeout(at, SessionId::NONE, false, 30_000);
