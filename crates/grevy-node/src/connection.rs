@@ -447,10 +447,10 @@ impl Connection {
         view: View<'_, W>,
     ) -> Action<'f> {
         if op == Some(OpCode::Auth) {
-            return self.handle_auth(header.xid, reader, &view.config.auth);
+            return self.handle_auth(header.xid, reader, view.config);
         }
         if op == Some(OpCode::Sasl) {
-            return self.handle_sasl(header.xid, reader, &view.config.auth);
+            return self.handle_sasl(header.xid, reader, view.config);
         }
         if !self.is_authenticated(&view.config.auth) {
             self.reply(

@@ -112,18 +112,19 @@ impl Waiting {
     pub fn packet(&self) -> Option<Packet> {
         match &self.kind {
             Kind::Write => Some(Packet::Request(Box::new(self.request.forwarded()))),
-            Kind::Sync { path } => Some(sync_request(self.request.session, path)),
+            Kind::Sync { .. } => Some(sync_request(self.request.session)),
             Kind::Refusal(_) | Kind::LocalClose => None,
         }
     }
 }
 
-/// Creates a request that the leader answers when everything before it is committed.
-pub(crate) fn sync_request(session: SessionId, path: &str) -> Packet {
-    numbered_sync(session, Xid(0), path)
+/// Creates a request that the leader answers when everything before it is committed. A client's path stays here: no leader needs it,
+/// and with malformed UTF-8 it may have become too long for a packet.
+pub(crate) fn sync_request(session: SessionId) -> Packet {
+    numbered_sync(session, Xid(0), "/")
 }
 
-/// Like [`sync_request`], with a request number.
+/// Like [`sync_request`], with a request number and a path.
 pub(crate) fn numbered_sync(session: SessionId, cxid: Xid, path: &str) -> Packet {
     Packet::Request(Box::new(Forwarded {
         session,

@@ -167,7 +167,7 @@ impl Node {
                 self.peer.send(link, packet);
             }
             self.forwarding.push_resuming(session, client);
-            self.peer.send(link, sync_request(session, "/"));
+            self.peer.send(link, sync_request(session));
         }
     }
 

@@ -129,7 +129,8 @@ impl Connection {
     /// Closes the connection if the client watches too many long paths after a request of `len` bytes.
     /// Returns whether that is so.
     pub(super) fn limit_long_paths<W: Watches>(&mut self, len: usize, view: View<'_, W>) -> bool {
-        if len <= LONG_PATH {
+        // Each malformed byte of a path becomes three.
+        if len <= LONG_PATH / 3 {
             return false;
         }
         let watcher = WatcherId(self.id.0);

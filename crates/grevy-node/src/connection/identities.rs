@@ -2,6 +2,7 @@
 
 use super::{Action, CloseReason, Connection};
 use crate::auth::{self, AuthConfig, Verdict};
+use crate::config::NodeConfig;
 use alloc::vec::Vec;
 use grevy_proto::request::Auth;
 use grevy_proto::{Decode, ErrorCode, Id, Reader, Xid, Zxid};
@@ -16,7 +17,7 @@ impl Connection {
         &mut self,
         xid: Xid,
         mut reader: Reader<'_>,
-        config: &AuthConfig,
+        config: &NodeConfig,
     ) -> Action<'static> {
         // ZooKeeper also closes the connection after an undecodable auth packet; here the client is
         // told first.
@@ -24,11 +25,13 @@ impl Connection {
         let verdict = match Auth::decode(&mut reader) {
             // The certificate has been verified already, and its identity is there.
             Ok(packet) if packet.scheme == "x509" && has_certificate => Verdict::Add(Vec::new()),
-            Ok(packet) => auth::authenticate(config, &self.ids[0], &packet.scheme, packet.auth),
+            Ok(packet) => {
+                auth::authenticate(&config.auth, &self.ids[0], &packet.scheme, packet.auth)
+            }
             Err(_) => Verdict::Fail,
         };
         let added = match verdict {
-            Verdict::Add(ids) => self.add_ids(ids),
+            Verdict::Add(ids) => self.add_ids(ids, config),
             Verdict::Fail => Err(CloseReason::AuthFailed),
             Verdict::WrongEnsemble => return Action::Close(CloseReason::WrongEnsemble),
         };
@@ -46,8 +49,10 @@ impl Connection {
     ///
     /// # Errors
     /// The reason for closing the connection, if there is no room for them.
-    pub(super) fn add_ids(&mut self, ids: Vec<Id>) -> Result<(), CloseReason> {
-        if self.ids.len() + ids.len() > MAX_IDS {
+    pub(super) fn add_ids(&mut self, ids: Vec<Id>, config: &NodeConfig) -> Result<(), CloseReason> {
+        // A leader disconnects a learner that sends a longer field. Malformed UTF-8 makes an id longer than its request.
+        let is_too_long = |id: &Id| id.id.len() > config.max_entry;
+        if self.ids.len() + ids.len() > MAX_IDS || ids.iter().any(is_too_long) {
             return Err(CloseReason::TooManyIds);
         }
         if ids.iter().any(|id| !self.ids.contains(id)) {

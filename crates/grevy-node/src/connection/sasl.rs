@@ -2,7 +2,8 @@
 //! `ZooKeeperServer.processSasl`.
 
 use super::{Action, CloseReason, Connection};
-use crate::auth::{AuthConfig, Step};
+use crate::auth::Step;
+use crate::config::NodeConfig;
 use alloc::boxed::Box;
 use grevy_proto::reply::ReplyHeader;
 use grevy_proto::{Encode, ErrorCode, Reader, Xid, Zxid};
@@ -13,13 +14,13 @@ impl Connection {
         &mut self,
         xid: Xid,
         mut reader: Reader<'_>,
-        config: &AuthConfig,
+        config: &NodeConfig,
     ) -> Action<'static> {
         let token = match reader.buffer() {
             Ok(token) => token,
             Err(error) => return Action::Close(CloseReason::BadHeader(error)),
         };
-        let Some(sasl) = &config.sasl else {
+        let Some(sasl) = &config.auth.sasl else {
             // An error would make the client reconnect again and again.
             self.send_token(xid, ErrorCode::Ok, None);
             return Action::None;
@@ -31,7 +32,7 @@ impl Connection {
         let exchange = self.sasl.get_or_insert_with(|| Box::new(sasl.begin()));
         match sasl.step(exchange, token) {
             Ok(Step::Continue(token)) => self.send_token(xid, ErrorCode::Ok, Some(&token)),
-            Ok(Step::Done(user, token)) => match self.add_ids(sasl.ids(user)) {
+            Ok(Step::Done(user, token)) => match self.add_ids(sasl.ids(user), config) {
                 Ok(()) => self.send_token(xid, ErrorCode::Ok, token.as_deref()),
                 Err(reason) => {
                     self.send_token(xid, ErrorCode::AuthFailed, None);
@@ -43,7 +44,11 @@ impl Connection {
                 return Action::Close(CloseReason::SaslFailed(refusal));
             }
             Err(refusal) => {
-                let is_required = config.required_schemes.iter().any(|name| name == "sasl");
+                let is_required = config
+                    .auth
+                    .required_schemes
+                    .iter()
+                    .any(|name| name == "sasl");
                 let code = match is_required {
                     true => ErrorCode::SessionClosedRequireSaslAuth,
                     false if sasl.failed_clients_stay => ErrorCode::Ok,

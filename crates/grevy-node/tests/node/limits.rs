@@ -116,6 +116,28 @@ fn a_client_cannot_watch_any_number_of_very_long_paths() {
     assert_eq!(world.closing(client), Some(CloseReason::LongWatches));
 }
 
+#[test]
+fn watched_paths_that_become_long_by_decoding_count_as_long() {
+    struct Exists(usize);
+
+    impl Encode for Exists {
+        fn encode(&self, out: &mut Vec<u8>) {
+            let path = [format!("/{}", self.0).as_bytes(), &[0xff; 1000]].concat();
+            Some(&path[..]).encode(out);
+            true.encode(out);
+        }
+    }
+
+    let mut world = World::new();
+    let (client, _) = world.connect();
+    let is_closed = |number| {
+        world.send(client, OpCode::Exists, &Exists(number));
+        world.take_output(client);
+        world.closing(client) == Some(CloseReason::LongWatches)
+    };
+    assert!((0..6000).any(is_closed));
+}
+
 /// Creates a client that may have `SIZE` bytes of output, and `/a` with one byte less.
 fn reader() -> (World, ClientId) {
     let mut world = World::with(NodeConfig {

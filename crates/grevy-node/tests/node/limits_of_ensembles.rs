@@ -2,9 +2,9 @@
 
 use crate::cluster;
 use crate::cluster::Cluster;
-use grevy_node::{ClientId, CloseReason, Part};
+use grevy_node::{ClientId, CloseReason, NodeConfig, Part};
 use grevy_proto::txn::{SetDataTxn, Txn};
-use grevy_proto::{ErrorCode, SessionId, Zxid};
+use grevy_proto::{Encode, ErrorCode, OpCode, SessionId, Zxid};
 use std::time::Duration;
 
 const SECONDS: Duration = Duration::from_secs(30);
@@ -174,5 +174,43 @@ fn the_end_of_an_epoch_is_the_beginning_of_another() {
         cluster.check_agreement();
         let reached = cluster.last_zxid(0);
         assert!(reached.epoch().0 > 3, "seed {seed}: {reached}");
+    }
+}
+
+/// Returns three servers, a follower among them, and a client there.
+fn with_a_client(configure: impl Fn(&mut NodeConfig)) -> (Cluster, usize, ClientId) {
+    let mut cluster = Cluster::new(3, 0, 1);
+    cluster.configure(configure);
+    cluster.start_all();
+    cluster.all_serve(SECONDS);
+    let at = (cluster.leader().unwrap() + 1) % 3;
+    let client = cluster.connect(at);
+    cluster.run_until("a session", SECONDS, |c| c.session(at, client).is_some());
+    cluster.output(at, client);
+    (cluster, at, client)
+}
+
+/// Decoded, such a path is too long for the leader, which would disconnect the follower again and again.
+#[test]
+fn a_sync_with_a_long_malformed_path_is_answered_at_a_follower() {
+    let (mut cluster, at, client) = with_a_client(|_| {});
+    let path = Some(&[0xff; 900_000][..]).to_bytes();
+    let sync = cluster.request(at, client, OpCode::Sync, &path);
+    cluster.finish_all();
+    assert_eq!(cluster.replies(at, client), [(sync, ErrorCode::Ok)]);
+}
+
+#[test]
+fn a_login_that_the_leader_would_not_take_is_refused() {
+    for (len, expected) in [(300, ErrorCode::Ok), (400, ErrorCode::AuthFailed)] {
+        let (mut cluster, at, client) = with_a_client(|config| config.max_entry = 1000);
+        let login = [&vec![0xff; len][..], b":password"].concat();
+        let record = [
+            0.to_bytes(),
+            "digest".to_bytes(),
+            Some(&login[..]).to_bytes(),
+        ];
+        let auth = cluster.request(at, client, OpCode::Auth, &record.concat());
+        assert_eq!(cluster.replies(at, client), [(auth, expected)]);
     }
 }
