@@ -51,6 +51,8 @@ struct Out {
     queue: Queue,
     /// Whether the task is sending a snapshot, which nothing may interrupt.
     is_streaming: bool,
+    /// Whether that snapshot waits for its file, and not for the other end.
+    awaits_file: bool,
     /// Whether the link ends once the queue is sent.
     is_ending: bool,
     /// The bytes that were dropped because the queue was too long, or the connection is closed. The link then ends.
@@ -150,10 +152,10 @@ impl Link {
         self.out.lock().queue.len()
     }
 
-    /// Whether so much waits behind a snapshot that the snapshot should be finished soon.
+    /// Whether so much waits behind a snapshot that the snapshot should be finished soon. That would not help a slow learner.
     pub(super) fn has_long_queue(&self) -> bool {
         let out = self.out.lock();
-        out.is_streaming && out.queue.len() > out.queue.limit() / 16
+        out.awaits_file && out.queue.len() > out.queue.limit() / 16
     }
 
     pub(super) fn set_budget(&self, budget: Budget) {
@@ -323,7 +325,11 @@ impl Link {
     ) -> io::Result<()> {
         let mut chunks = snapshot_out::read(store.clone(), zxid, max_item)?;
         let mut told = Instant::now();
-        while let Some(chunk) = chunks.recv().await {
+        loop {
+            self.out.lock().awaits_file = chunks.is_empty();
+            let chunk = chunks.recv().await;
+            self.out.lock().awaits_file = false;
+            let Some(chunk) = chunk else { break };
             // A snapshot is useless without the packets behind it.
             self.out.lock().check()?;
             let chunk = chunk?;

@@ -600,6 +600,25 @@ async fn a_silent_address_does_not_keep_a_late_leader_from_being_dialled_again()
 }
 
 #[tokio::test]
+async fn a_long_queue_makes_a_snapshot_urgent_only_while_the_learner_has_read_all_of_it() {
+    for (len, expected) in [(0, true), (40_000_000, false)] {
+        let mut subject = Subject::new();
+        let (_stream, link) = subject.learner().await;
+        let mut tree = tree(&subject.config);
+        let zxid = tree.start_snapshot().zxid;
+        let store = &subject.quorum.snapshots.store;
+        let mut writer = store.snapshot(zxid, Compression::None).unwrap();
+        writer.write(&vec![0; len]).unwrap();
+        link.push_snapshot(zxid);
+        link.push_all(&vec![proposal(1, 1_000_000); 70]);
+        link.send_now();
+        // No event tells that the socket is full.
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        assert_eq!(link.has_long_queue(), expected, "{len}");
+    }
+}
+
+#[tokio::test]
 async fn missing_snapshot_ends_the_link() {
     let mut subject = Subject::new();
     let (mut stream, link) = subject.learner().await;
