@@ -32,7 +32,7 @@ impl Needs {
         let mut needs = Self::default();
         look(parts, |paths| {
             for (path, watchers) in paths {
-                needs.add(path.len() as u64, watchers.len() as u64);
+                needs.add(len_in_json(path), watchers.len() as u64);
             }
         });
         needs
@@ -55,6 +55,16 @@ impl Needs {
             false => Ok(()),
         }
     }
+}
+
+/// The most bytes of a text in JSON. Watched paths may have any characters.
+fn len_in_json(text: &str) -> u64 {
+    let len = |byte| match byte {
+        ..0x20 => 6,
+        b'"' | b'\\' => 2,
+        _ => 1,
+    };
+    text.bytes().map(len).sum()
 }
 
 /// The refusal of a report that would need so many bytes of memory.
@@ -194,6 +204,13 @@ fn sessions(parts: &Parts) -> BTreeMap<WatcherId, SessionId> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn escaped_characters_count_in_full() {
+        let path = "/é\u{1}\"\\";
+        let quoted = serde_json::to_string(path).unwrap();
+        assert_eq!(len_in_json(path) + 2, quoted.len() as u64);
+    }
 
     #[test]
     fn a_report_that_needs_more_than_a_quarter_of_the_memory_is_refused() {

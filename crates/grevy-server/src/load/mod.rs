@@ -259,8 +259,8 @@ impl Load {
             ..
         } = note.answered;
         let bytes = (request + answer) as f64;
-        let topmost = note.path.as_deref().and_then(|path| path.split('/').nth(1));
-        if let Some(topmost) = topmost.filter(|name| !name.is_empty()) {
+        let topmost = note.path.as_deref().and_then(topmost_name);
+        if let Some(topmost) = topmost.filter(|_| note.answered.code == ErrorCode::Ok) {
             let by_znode = match op.is_change() {
                 true => &self.metrics.written,
                 false => &self.metrics.read_bytes,
@@ -342,6 +342,13 @@ fn line(note: &Note, asker: Asker, wall_ms: i64) -> String {
         "answer_bytes": answered.answer,
     })
     .to_string()
+}
+
+/// Returns the first name of a path, if a znode can have that name. Others could add lines to `mntr`.
+fn topmost_name(path: &str) -> Option<&str> {
+    let name = path.strip_prefix('/')?.split('/').next()?;
+    let is_valid = !name.is_empty() && grevy_proto::path::validate(&path[..1 + name.len()]).is_ok();
+    is_valid.then_some(name)
 }
 
 #[cfg(test)]

@@ -227,9 +227,9 @@ catalog! {
     sizes children_watchers = "node_children_watch_count";
     /// Requests refused by this leader or standalone server because of a quota's hard limit.
     counts_by_znode over_quota = "quota_exceeded_error_per_namespace";
-    /// Bytes of each write and its answer, by topmost znode, estimated from a sample.
+    /// Bytes of each successful write and its answer, by topmost znode, estimated from a sample.
     sizes_by_znode written = "write_per_namespace";
-    /// Bytes of each read and its answer, by topmost znode, estimated from a sample.
+    /// Bytes of each successful read and its answer, by topmost znode, estimated from a sample.
     sizes_by_znode read_bytes = "read_per_namespace";
     /// Created znodes with a time to live.
     counter ttl_created = "ttl_node_created_count";

@@ -228,6 +228,26 @@ fn mntr_reports_watches_and_exceeded_quotas() {
 }
 
 #[test]
+fn only_names_of_znodes_become_names_of_metrics() {
+    let server = TestServer::new("forged", ALL);
+    let mut client = Client::connect(server.address);
+    client.watch_on("/x\nzk_server_state\tforged\n");
+    client.get("/missing");
+    client.get("/zookeeper");
+    let has_real_name = || {
+        server
+            .word(b"mntr")
+            .contains("_zookeeper_read_per_namespace")
+    };
+    server.wait_until(has_real_name, "the last read is counted");
+    let text = server.word(b"mntr");
+    assert!(
+        !text.contains("forged") && !text.contains("_missing_read"),
+        "{text}"
+    );
+}
+
+#[test]
 fn mntr_adds_up_every_quota_once() {
     let server = TestServer::new("quotas", ALL);
     let mut client = Client::connect(server.address);

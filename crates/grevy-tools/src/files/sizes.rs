@@ -34,16 +34,16 @@ impl Sizes {
 
     /// Adds a znode at or below the root.
     pub fn add(&mut self, znode: &str, bytes: u64) {
-        let mut at = znode;
+        let deepest = levels(&self.root).saturating_add(self.depth);
+        let end = znode.match_indices('/').nth(deepest);
+        let mut at = end.map_or(znode, |(end, _)| &znode[..end.max(1)]);
         loop {
-            if levels(at) <= levels(&self.root) + self.depth {
-                let sum = match self.sums.get_mut(at) {
-                    Some(sum) => sum,
-                    None => self.sums.entry(at.to_owned()).or_default(),
-                };
-                sum.znodes += 1;
-                sum.bytes += bytes;
-            }
+            let sum = match self.sums.get_mut(at) {
+                Some(sum) => sum,
+                None => self.sums.entry(at.to_owned()).or_default(),
+            };
+            sum.znodes += 1;
+            sum.bytes += bytes;
             match path::split(at) {
                 Some((parent, _)) if at != self.root => at = parent,
                 _ => return,
@@ -108,7 +108,8 @@ mod tests {
     fn depth_zero_sums_the_whole_tree() {
         let mut sizes = Sizes::new("/", 0);
         sizes.add("/", 0);
-        sizes.add("/x/y", 3);
+        // Work that grows with the square of the levels would take minutes.
+        sizes.add(&"/x".repeat(500_000), 3);
         let sums: Vec<_> = sizes.sums().collect();
         let sum = Sum {
             znodes: 2,
