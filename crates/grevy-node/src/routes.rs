@@ -60,7 +60,8 @@ impl Routes {
 
     /// Notes the route that a sync announces, unless a later announcement has overtaken this one.
     pub fn note_sync(&mut self, sync: &Request<'_>, learner: ServerId) {
-        if sync.session != run_of(sync.session) {
+        // A client may name any session in its handshake, but the sync for that has no number.
+        if sync.session != run_of(sync.session) || sync.xid.0 <= 0 {
             return;
         }
         let route = Route {

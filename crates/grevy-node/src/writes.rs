@@ -12,10 +12,12 @@ use alloc::boxed::Box;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use grevy_proto::address::Reach;
 use grevy_proto::election::MAX_MESSAGE;
+use grevy_proto::membership::Member;
 use grevy_proto::request::{PathOnly, Reconfig};
 use grevy_proto::txn::{Txn, TxnDigest, TxnHeader, encode_entry};
-use grevy_proto::{Decode, Epoch, ErrorCode, OpCode, Reader, SessionId, Zxid};
+use grevy_proto::{Decode, Epoch, ErrorCode, HostPort, OpCode, Reader, ServerId, SessionId, Zxid};
 use grevy_tree::Tree;
 use grevy_tree::prepare::{Context, Draft, check_readable};
 use grevy_zab::{EnsembleMembers, MembershipError, Peer};
@@ -255,7 +257,7 @@ impl Node {
             pending,
             ..
         } = self;
-        let reconfigure = |change: &Reconfig<'_>| reconfigured(peer, config, change, zxid);
+        let reconfigure = |change: &Reconfig<'_>| reconfigured(peer, config, tree, change, zxid);
         let context = Context {
             config: &config.prepare,
             session: request.session,
@@ -385,11 +387,24 @@ impl Node {
     }
 }
 
+/// Whether a server would refuse to start with this line. With TTL znodes, sessions of server 255 would pass for such znodes.
+fn prevents_start(id: ServerId, member: &Member, tree: &Tree) -> bool {
+    let is_taken = |client: &HostPort| {
+        let is_everywhere = Reach::of(&client.host) == Reach::Nowhere;
+        member.addresses.iter().any(|own| {
+            [own.quorum_port, own.election_port].contains(&client.port)
+                && (is_everywhere || own.host == client.host)
+        })
+    };
+    tree.config().extended_types && id.0 > 254 || member.client.as_ref().is_some_and(is_taken)
+}
+
 /// Returns the content of `/zookeeper/config` after a reconfiguration. Source:
 /// `PrepRequestProcessor`, case reconfig.
 fn reconfigured(
     peer: &Peer,
     config: &NodeConfig,
+    tree: &Tree,
     request: &Reconfig<'_>,
     zxid: Zxid,
 ) -> Result<Box<[u8]>, ErrorCode> {
@@ -414,6 +429,11 @@ fn reconfigured(
     // Each vote carries the configuration. Nobody could be elected if votes were too long to be read.
     let is_too_long = text.len() > MAX_MESSAGE / 2;
     if is_too_long || next.has_several_addresses() && !config.several_addresses {
+        return Err(ErrorCode::BadArguments);
+    }
+    let is_new = |(id, member): &(&ServerId, &Member)| committed.members.get(id) != Some(member);
+    let mut changed = next.members.iter().filter(is_new);
+    if changed.any(|(id, member)| prevents_start(*id, member, tree)) {
         return Err(ErrorCode::BadArguments);
     }
     // A quorum of the new configuration must be in sync already.

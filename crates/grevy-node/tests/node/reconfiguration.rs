@@ -313,6 +313,34 @@ fn a_configuration_that_does_not_fit_into_a_vote_is_refused() {
     }
 }
 
+#[test]
+fn a_configuration_with_which_servers_would_not_start_is_refused() {
+    for (joining, expected) in [
+        (
+            "server.255=h:2888:3888:observer;2181",
+            ErrorCode::BadArguments,
+        ),
+        (
+            "server.254=h:2888:3888:observer;3888",
+            ErrorCode::BadArguments,
+        ),
+        (
+            "server.254=h:2888:3888:observer;h:2888",
+            ErrorCode::BadArguments,
+        ),
+        ("server.254=h:2888:3888:observer;other:2888", ErrorCode::Ok),
+    ] {
+        let (mut cluster, leader, client) = serving(1, false);
+        let asked = join(&mut cluster, leader, client, joining);
+        cluster.run_for(Duration::from_secs(1));
+        assert_eq!(
+            cluster.replies(leader, client),
+            [(asked, expected)],
+            "{joining}"
+        );
+    }
+}
+
 /// One old follower has only the reconfiguration, and the other has nothing. The leader dies before anybody hears of a commit.
 #[test]
 fn a_write_behind_a_reconfiguration_outlives_the_leader_if_it_was_acknowledged() {

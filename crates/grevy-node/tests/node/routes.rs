@@ -189,3 +189,26 @@ fn a_follower_and_its_observer_do_not_both_write_for_a_session_under_a_new_leade
     let moved = CloseReason::SessionMoved(session);
     assert_eq!(cluster.closing(OBSERVER, left_behind), Some(moved));
 }
+
+#[test]
+fn a_handshake_for_a_session_that_never_was_passes_for_no_announcement() {
+    let mut cluster = started(|it| it.limits.observer_masters = false);
+    let leader = cluster.leader().unwrap();
+    let [first, second] = [1, 2].map(|it| (leader + it) % 3);
+    let (_, session) = open(&mut cluster, first);
+    resume(&mut cluster, second, SessionId(session.0 | 0x3fff_ffff));
+    let client = resume(&mut cluster, first, SessionId::NONE);
+    assert!(cluster.session(first, client).is_some());
+}
+
+#[test]
+fn a_handshake_with_a_marker_for_its_session_is_refused_without_the_leader() {
+    let mut cluster = started(|_| {});
+    let leader = cluster.leader().unwrap();
+    let at = (leader + 1) % 3;
+    cluster.held_up.insert((at, leader));
+    for id in -5..0 {
+        let client = resume(&mut cluster, at, SessionId(id));
+        assert!(cluster.closing(at, client).is_some(), "{id}");
+    }
+}
