@@ -225,7 +225,7 @@ impl Driver {
                         .any(|it| !self.session.servers().contains(it));
                     self.session.handle_servers(servers, now);
                     if has_new {
-                        self.refresh_tickets();
+                        self.prepare_for_other_servers();
                     }
                 }
                 Wake::Found(Err(error)) if self.session.needs_servers() => {
@@ -387,7 +387,7 @@ impl Driver {
                     if state.is_connected() {
                         self.metrics.change(|metrics| metrics.connections += 1);
                     }
-                    self.refresh_tickets();
+                    self.prepare_for_other_servers();
                     trace(state, ticket.as_ref(), timeout);
                     self.tell_listener(&SessionEvent::State { state, timeout });
                     self.status.send_modify(|status| {
@@ -419,8 +419,11 @@ impl Driver {
         }
     }
 
-    /// Keeps Kerberos tickets for all servers fresh, but only while the session is connected.
-    fn refresh_tickets(&mut self) {
+    /// Has the names of all servers looked up, and keeps their Kerberos tickets fresh, but only while the session is connected.
+    fn prepare_for_other_servers(&mut self) {
+        if self.session.server().is_some() {
+            self.security.transport.expect(self.session.servers());
+        }
         #[cfg(feature = "kerberos")]
         if let Some(kerberos) = &self.security.kerberos {
             self.refreshing = tokio::task::JoinSet::new();

@@ -1,51 +1,69 @@
 //! Looks up the addresses of servers, and remembers them for an outage of the name servers.
 //!
 //! A client that loses its connection during such an outage would otherwise lose its session. An answer that a name is unknown
-//! ends the memory, because another program may have got its address.
+//! ends the memory, because another program may have got that name's address.
 
 use crate::address::HostPort;
 use grevy_proto::address::is_outage_of_name_servers;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::timeout;
 
 /// Time that a lookup has before earlier addresses are used. The system waits five seconds for each name server that is down.
-const PATIENCE: Duration = Duration::from_secs(2);
-/// Time for a lookup while the one before has had no answer. An attempt to connect may have less time than the first limit.
-const SHORT_PATIENCE: Duration = Duration::from_millis(500);
+const PATIENCE: Duration = Duration::from_secs(1);
+/// Time for a lookup while an earlier one has had no answer. An attempt to connect may have only half a second.
+const SHORT_PATIENCE: Duration = Duration::from_millis(200);
+/// Time before names are looked up ahead. A program that ends at once must not wait for these lookups.
+const LATER: Duration = Duration::from_secs(1);
 /// Most names to remember.
 const MOST: usize = 1024;
 
 /// A host and a port.
 type Name = (String, u16);
 
-/// The result of a name's last successful lookup.
-struct Known {
-    addresses: Vec<SocketAddr>,
-    /// The time that the next lookup has.
-    patience: Duration,
-}
-
-static KNOWN: Mutex<BTreeMap<Name, Known>> = Mutex::new(BTreeMap::new());
+/// The result of each name's last successful lookup.
+static KNOWN: Mutex<BTreeMap<Name, Vec<SocketAddr>>> = Mutex::new(BTreeMap::new());
+/// Whether a lookup has begun since the name servers last answered.
+static IS_UNANSWERED: AtomicBool = AtomicBool::new(false);
 
 /// Returns the addresses of a server.
 pub(crate) async fn look_up(server: &HostPort) -> io::Result<Vec<SocketAddr>> {
+    if let Ok(address) = server.host.parse() {
+        return Ok(vec![SocketAddr::new(address, server.port)]);
+    }
     let name = (server.host.clone(), server.port);
     let lookup = tokio::net::lookup_host(name.clone());
     or_known(name, async { Ok(lookup.await?.collect()) }).await
+}
+
+/// Looks up those of the `servers` in the background whose addresses are not known yet.
+pub(crate) fn look_up_ahead(servers: &[HostPort]) {
+    let is_new = |it: &&HostPort| {
+        it.host.parse::<IpAddr>().is_err() && !known().contains_key(&(it.host.clone(), it.port))
+    };
+    for server in servers.iter().filter(is_new) {
+        let server = server.clone();
+        tokio::spawn(async move {
+            tokio::time::sleep(LATER).await;
+            // An attempt to connect reports a bad name.
+            drop(look_up(&server).await);
+        });
+    }
 }
 
 async fn or_known(
     name: Name,
     lookup: impl Future<Output = io::Result<Vec<SocketAddr>>> + Send + 'static,
 ) -> io::Result<Vec<SocketAddr>> {
-    let earlier = known().get_mut(&name).map(|known| {
-        let patience = std::mem::replace(&mut known.patience, SHORT_PATIENCE);
-        (known.addresses.clone(), patience)
-    });
+    let earlier = known().get(&name).cloned();
+    let patience = match IS_UNANSWERED.swap(true, Ordering::Relaxed) {
+        true => SHORT_PATIENCE,
+        false => PATIENCE,
+    };
     // A late answer serves the next attempt.
     let running = tokio::spawn(async move {
         let found = lookup.await;
@@ -53,7 +71,7 @@ async fn or_known(
         found
     });
     let found = async { running.await.map_err(io::Error::other)? };
-    let Some((earlier, patience)) = earlier else {
+    let Some(earlier) = earlier else {
         return found.await;
     };
     match timeout(patience, found).await {
@@ -67,28 +85,22 @@ fn is_outage(found: &io::Result<Vec<SocketAddr>>) -> bool {
 }
 
 fn note(name: Name, found: &io::Result<Vec<SocketAddr>>) {
+    if is_outage(found) {
+        return;
+    }
+    IS_UNANSWERED.store(false, Ordering::Relaxed);
     let mut known = known();
-    match found {
-        Ok(addresses) => {
-            if known.len() >= MOST && !known.contains_key(&name) {
-                known.pop_first();
-            }
-            let (addresses, patience) = (addresses.clone(), PATIENCE);
-            known.insert(
-                name,
-                Known {
-                    addresses,
-                    patience,
-                },
-            );
+    known.remove(&name);
+    if let Ok(addresses) = found {
+        if known.len() >= MOST {
+            known.pop_first();
         }
-        Err(_) if is_outage(found) => {}
-        Err(_) => drop(known.remove(&name)),
+        known.insert(name, addresses.clone());
     }
 }
 
 /// Ignores poisoning: no panic can leave the map half changed.
-fn known() -> MutexGuard<'static, BTreeMap<Name, Known>> {
+fn known() -> MutexGuard<'static, BTreeMap<Name, Vec<SocketAddr>>> {
     KNOWN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -115,6 +127,19 @@ mod tests {
         assert_eq!(after("gone", Err(OUTAGE)).await, Some(at(7)));
         assert_eq!(after("gone", Err("Name or service not known")).await, None);
         assert_eq!(after("gone", Err(OUTAGE)).await, None);
+    }
+
+    #[tokio::test]
+    async fn servers_that_were_never_used_become_known() {
+        let (host, port) = ("localhost".to_owned(), 7);
+        let name = (host.clone(), port);
+        look_up_ahead(&[HostPort { host, port }]);
+        let is_known = async {
+            while !known().contains_key(&name) {
+                tokio::time::sleep(LATER / 10).await;
+            }
+        };
+        timeout(60 * LATER, is_known).await.unwrap();
     }
 
     #[tokio::test]

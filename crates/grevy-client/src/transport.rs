@@ -71,6 +71,11 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
         self.open(server)
     }
 
+    /// Tells of the servers that the client may need later. The client calls this in its runtime, each time it has connected.
+    fn expect(&self, servers: &[HostPort]) {
+        let _ = servers;
+    }
+
     /// Looks up the servers of a DNS service, which `dns-srv://service` in a connection string names.
     /// The client does so at first, each minute, and when no server can be reached.
     ///
@@ -84,11 +89,16 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
 /// moment, so that one that does not answer costs no more than that. The next connection begins with
 /// another address, because a server may accept connections and not answer requests.
 ///
-/// While the name servers give no answer, the addresses of the process's last lookup are used.
+/// While the name servers give no answer, the addresses of the process's last lookup are used. For that, the names of all servers are
+/// looked up a second after the first connection.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Tcp;
 
 impl Transport for Tcp {
+    fn expect(&self, servers: &[HostPort]) {
+        crate::names::look_up_ahead(servers);
+    }
+
     fn open(&self, server: &HostPort) -> Opening {
         self.open_next(server, random())
     }

@@ -118,8 +118,8 @@ impl Waiting {
     }
 }
 
-/// Creates a request that the leader answers when everything before it is committed. A client's path stays here: no leader needs it,
-/// and with malformed UTF-8 it may have become too long for a packet.
+/// Creates a request that the leader answers when everything before it is committed. A client's path stays here: no leader needs the path,
+/// which may be too long for a packet once it is decoded.
 pub(crate) fn sync_request(session: SessionId) -> Packet {
     numbered_sync(session, Xid(0), "/")
 }

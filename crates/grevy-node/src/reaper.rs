@@ -83,7 +83,7 @@ impl Reaper {
         let [before, after] = [self.ttl_first, !self.ttl_first].map(ttl_znodes);
         let mut znodes = before.chain(containers).chain(after);
         let (mut paths, mut len, mut told, mut freed) = (Vec::new(), 0, 0, 0);
-        // The next search goes on here if this one may find no more. The kind before begins anew then, and the kind behind keeps its place.
+        // The next search goes on here if this one may find no more. A kind that was searched to its end begins anew then.
         let mut next = Search::default();
         for znode in znodes.by_ref().take(LOOKS) {
             let is_due = match znode.kind() {

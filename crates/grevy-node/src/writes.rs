@@ -387,7 +387,7 @@ impl Node {
     }
 }
 
-/// Whether a server would refuse to start with this line. With TTL znodes, sessions of server 255 would pass for such znodes.
+/// Whether a server would refuse to start with this line, whatever its own settings are. With TTL znodes, sessions of server 255 would pass for such znodes.
 fn prevents_start(id: ServerId, member: &Member, tree: &Tree) -> bool {
     let is_taken = |client: &HostPort| {
         let is_everywhere = Reach::of(&client.host) == Reach::Nowhere;

@@ -57,7 +57,7 @@ pub async fn connect_to_any(addresses: &Addresses, limit: Duration) -> io::Resul
     }
 }
 
-/// A name got no answer from the name servers. With the whole message.
+/// A name got no answer from the name servers. Holds the whole message.
 #[derive(Debug)]
 pub(super) struct NoNameServer(String);
 

@@ -20,7 +20,7 @@ const SEQUENCE_DIGITS: usize = 11;
 /// Total [`size`] of a session's applied [long](LONG_PATH) ephemeral paths from which on further long ones are refused. The tree stores
 /// each name once, but the end of the session needs all whole paths. They must exhaust neither the leader's memory nor `syncLimit`.
 const LONG_EPHEMERAL_PATHS: usize = 64 << 20;
-/// Total size of all its applied ephemeral paths from which on any further one is refused.
+/// Total size of all of a session's applied ephemeral paths from which on any further one is refused.
 const EPHEMERAL_PATHS: usize = 256 << 20;
 
 impl Preparer<'_> {

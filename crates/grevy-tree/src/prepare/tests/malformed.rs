@@ -1,4 +1,4 @@
-//! Malformed UTF-8 takes three times as many bytes in a transaction as in its request. A record that is too long would stop every server.
+//! Malformed UTF-8 takes three times as many bytes in a transaction as in its request. The log takes no record that is too long.
 
 use super::*;
 use grevy_proto::multi::MultiHeader;
