@@ -37,7 +37,7 @@ pub(super) struct Hop {
 /// Runs the scene with three voters and two observers. With every third seed, the leader takes all learners for Java servers.
 pub fn changing_masters(seed: u64, sessions: Sessions, bug: Option<Bug>) -> Outcome {
     let mut options = options(seed, bug);
-    (options.clients, options.requests, options.timeout_ticks) = (6, 1200, 20);
+    (options.clients, options.requests, options.timeout_ticks) = (6, 4800, 20);
     if let Some(ensemble) = &mut options.ensemble {
         (ensemble.observers, ensemble.masters) = (2, true);
         ensemble.local_sessions = sessions != Sessions::Global;
@@ -50,7 +50,7 @@ pub fn changing_masters(seed: u64, sessions: Sessions, bug: Option<Bug>) -> Outc
         for (at, client) in world.clients.iter_mut().enumerate() {
             client.favourite = Some(OBSERVERS[at % 2]);
         }
-        for _ in 0..20 {
+        for _ in 0..80 {
             run_briefly(world);
             let observer = *world.random.pick(&OBSERVERS);
             change_route(world, observer);
