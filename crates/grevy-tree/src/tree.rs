@@ -60,6 +60,7 @@ pub struct Tree {
     /// Changes of usage that are not stored yet. Present only while a slice is applied.
     pub(crate) uncounted: Option<Uncounted>,
     data_size: i64,
+    longest_path: usize,
     /// The highest number of created children, and the znode that has it.
     most_created: (u32, u32),
     /// Data and zxid of `/zookeeper/config` before the last reconfiguration that was applied.
@@ -127,6 +128,7 @@ impl Tree {
             exceeded: BTreeSet::new(),
             uncounted: None,
             data_size: 0,
+            longest_path: 0,
             most_created: (0, ROOT),
             config_before: None,
             snapshot: None,
@@ -212,6 +214,11 @@ impl Tree {
     /// The most bytes of data that a znode has had since the tree was made; no znode has more.
     pub fn longest_data(&self) -> usize {
         self.arena.longest()
+    }
+
+    /// The most bytes that a znode's path has had since the tree was made; no path has more.
+    pub fn longest_path(&self) -> usize {
+        self.longest_path
     }
 
     /// Finds the znode with this path; both `/` and the empty path mean the root.
@@ -439,11 +446,12 @@ impl Tree {
     /// Notes a new znode in everything that needs no path. `size`: that of its path and data.
     pub(crate) fn register(&mut self, id: u32, stat: &StatPersisted, digest: u32, size: i64) {
         self.note_created(id, stat.cversion);
+        let path_len = size as usize - self.arena.node(id).data_len();
+        self.longest_path = self.longest_path.max(path_len);
         match self.ephemeral_type(stat.ephemeral_owner) {
             EphemeralType::Persistent => false,
             EphemeralType::Ephemeral(session) => {
                 let own = self.ephemerals.entry(session).or_default();
-                let path_len = size as usize - self.arena.node(id).data_len();
                 own.paths_len += path_len;
                 own.long_paths_len += long(path_len);
                 own.ids.insert(id)
@@ -458,6 +466,8 @@ impl Tree {
 
     /// Notes a new znode in everything that depends on its path. Does nothing unless [`has_meaning`].
     pub(crate) fn register_path(&mut self, id: u32, path: &str) {
+        // The size of a path that is not ASCII is less than its bytes.
+        self.longest_path = self.longest_path.max(path.len());
         self.quotas.created(path);
         self.update_foreign(id, path);
     }

@@ -242,6 +242,26 @@ fn recursive_lists_behind_a_write_count_with_hidden_znodes_and_long_paths() {
 }
 
 #[test]
+fn recursive_lists_count_with_long_names_below_their_top() {
+    let (mut world, client) = world();
+    let long = format!("/a/{}", "x".repeat(4000));
+    create(&mut world, &["/a", &long]);
+    for number in 0..20 {
+        create(&mut world, &[&format!("{long}/{number}")]);
+    }
+    world.set(client, "/", b"");
+    let (path, limit) = ("/a".into(), -1);
+    world.send(client, OpCode::ListRecursive, &Recursive { path, limit });
+    let expected = world.bytes_expected(client);
+    world.sync();
+    let len = world.frames(client).pop().expect("an answer").body.len();
+    assert!(
+        len > 80_000 && expected >= len,
+        "{expected} for {len} bytes"
+    );
+}
+
+#[test]
 fn checks_outside_of_a_multi_are_reads() {
     let (mut world, client) = world();
     create(&mut world, &["/a"]);
