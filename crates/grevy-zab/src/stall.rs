@@ -1,4 +1,4 @@
-//! Notices a disk that has work and finishes none.
+//! Notices a disk that has work and finishes none, or takes no snapshot.
 
 use crate::common::{Common, Epochs};
 use crate::time::Time;
@@ -7,6 +7,8 @@ use grevy_proto::Zxid;
 
 /// Most time that counts between two looks. A longer gap may be a pause of the whole process.
 const LONGEST_GAP: Duration = Duration::from_secs(2);
+/// Number of snapshots for learners that must fail in a row before a leader first makes way.
+const FAILURES: u32 = 3;
 
 /// The outcome of regular [looks](crate::Peer::look_at_disk) at a server's disk.
 #[derive(Debug, Default)]
@@ -35,10 +37,14 @@ impl Stall {
 #[derive(Debug, Default)]
 pub(crate) struct SnapshotStall {
     pub lasted: Duration,
-    /// Whether this server has just ended its role because of the stall.
+    /// Whether this server has just ended its role because of this disk.
     pub has_made_way: bool,
-    /// Number of stalls for which this server has made way.
+    /// Number of times that this server has made way.
     times: u32,
+    /// Number of snapshots for learners that have failed in a row.
+    failures: u32,
+    /// Whether the last one of these has failed since the last look.
+    has_just_failed: bool,
 }
 
 impl SnapshotStall {
@@ -47,8 +53,21 @@ impl SnapshotStall {
         self.lasted > limit.saturating_mul(2u32.saturating_pow(self.times))
     }
 
+    /// Notes the end of a snapshot for learners.
+    pub fn note_end(&mut self, written: bool) {
+        self.failures = if written { 0 } else { self.failures + 1 };
+        self.has_just_failed = !written;
+    }
+
+    /// Returns the number of failures in a row, if a new one has made them too many. The limit doubles like that for a stall.
+    pub fn look_at_failures(&mut self) -> Option<u32> {
+        let limit = FAILURES.saturating_mul(2u32.saturating_pow(self.times));
+        let is_new = core::mem::take(&mut self.has_just_failed);
+        (is_new && self.failures >= limit).then_some(self.failures)
+    }
+
     pub fn make_way(&mut self) {
-        self.has_made_way = true;
+        (self.has_made_way, self.failures) = (true, 0);
         self.times += 1;
     }
 }

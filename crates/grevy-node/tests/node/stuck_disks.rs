@@ -1,4 +1,4 @@
-//! Leaders and candidates whose disks stand still.
+//! Leaders and candidates whose disks stand still, or take no snapshot.
 
 use crate::cluster::{Cluster, TICK};
 use crate::turns::{OBSERVER, open, started};
@@ -100,6 +100,43 @@ fn a_leader_with_a_stuck_snapshot_stays_if_nobody_waits_or_the_quorum_needs_it()
             (Some(leader), 0)
         );
     }
+}
+
+/// Returns an ensemble whose observer needs a snapshot, and the voters. The first `full` of these can write none.
+fn with_full_disks(full: usize) -> (Cluster, [usize; 3]) {
+    let (mut cluster, voters) = started(|it| it.always_snapshot = true);
+    cluster.finish_all();
+    cluster.kill(OBSERVER);
+    cluster.full.extend(&voters[..full]);
+    (cluster, voters)
+}
+
+fn times_without_snapshot(cluster: &Cluster) -> usize {
+    let notes = cluster.notes().into_iter();
+    notes
+        .filter(|it| it.contains("Looking") && it.contains("has failed to write"))
+        .count()
+}
+
+#[test]
+fn a_leader_whose_snapshots_fail_makes_way_for_a_member_that_needs_one() {
+    let (mut cluster, [leader, ..]) = with_full_disks(1);
+    cluster.start(OBSERVER);
+    cluster.run_within("the join", 20 * TICK, |it| it.serves(OBSERVER));
+    assert_ne!(cluster.leader(), Some(leader));
+    assert_eq!(times_without_snapshot(&cluster), 1);
+}
+
+#[test]
+fn a_leader_whose_snapshots_fail_stays_if_the_quorum_needs_it() {
+    let (mut cluster, [leader, follower, _]) = with_full_disks(1);
+    cluster.kill(follower);
+    cluster.start(OBSERVER);
+    cluster.run_for(100 * TICK);
+    assert_eq!(
+        (cluster.leader(), times_without_snapshot(&cluster)),
+        (Some(leader), 0)
+    );
 }
 
 /// Returns an ensemble of five whose leader is dead, and the server that has just been elected.

@@ -71,8 +71,7 @@ impl Leader {
         let limit = common.timing.sync;
         let is_awaited = common.snapshot_stall.exceeds(limit)
             && self.holds_up(common, |it| it.lacks_snapshot(now, limit));
-        let follows = |server| self.learners().any(|(_, it, _)| it == server);
-        if !is_awaited || !common.members.is_quorum(follows) {
+        if !is_awaited || !self.are_followers_a_quorum(common) {
             return Ok(());
         }
         common.snapshot_stall.make_way();
@@ -83,20 +82,44 @@ impl Leader {
         )))
     }
 
-    /// Whether a member `waits` for this established leader, and could get all data from another voter.
+    /// Does the same if that disk keeps failing to take a snapshot, mostly for lack of room. The member that needs one is
+    /// disconnected by then.
+    pub(super) fn check_failed_snapshots(&self, common: &mut Common) -> Result<(), RoleEnded> {
+        let Some(failures) = common.snapshot_stall.look_at_failures() else {
+            return Ok(());
+        };
+        let is_awaited = self.retries.servers().any(|it| common.members.names(it));
+        if !is_awaited || !self.has_successor(common) || !self.are_followers_a_quorum(common) {
+            return Ok(());
+        }
+        common.snapshot_stall.make_way();
+        Err(RoleEnded(format!(
+            "this server has failed to write {failures} snapshots in a row, and another server needs one; \
+             free space on the disk of dataDir, or repair that disk"
+        )))
+    }
+
+    fn are_followers_a_quorum(&self, common: &Common) -> bool {
+        let follows = |server| self.learners().any(|(_, it, _)| it == server);
+        common.members.is_quorum(follows)
+    }
+
+    /// Whether a member `waits` for this leader, and could get all data from another voter.
     fn holds_up(&self, common: &Common, waits: impl Fn(&Progress) -> bool) -> bool {
         let is_member = |id| common.members.names(who_heals(id).unwrap_or(id));
+        let mut learners = self.links.values();
+        learners.any(|it| it.server.is_some_and(is_member) && waits(it))
+            && self.has_successor(common)
+    }
+
+    /// Whether this leader is established, and another voter has everything that is committed.
+    fn has_successor(&self, common: &Common) -> bool {
         let has_all = |it: &Progress| {
             is_voter(common, it)
                 && it.stage >= Stage::Synchronised
                 && it.acked.max(it.synced_to) >= common.history.committed()
         };
-        self.is_established()
-            && self
-                .links
-                .values()
-                .any(|it| it.server.is_some_and(is_member) && waits(it))
-            && self.links.values().any(has_all)
+        self.is_established() && self.links.values().any(has_all)
     }
 }
 

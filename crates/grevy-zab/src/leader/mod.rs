@@ -610,6 +610,7 @@ impl Leader {
         if self.mode == Mode::Leads {
             self.check_stall(common, now)?;
             self.check_snapshot_stall(common, now)?;
+            self.check_failed_snapshots(common)?;
             self.check_locked_out(common)?;
         }
         self.ping(common);

@@ -60,6 +60,11 @@ impl Retries {
         }
     }
 
+    /// The servers that still need a snapshot, unless they have given up.
+    pub fn servers(&self) -> impl Iterator<Item = ServerId> {
+        self.0.keys().copied()
+    }
+
     /// Forgets the failures of a learner that has joined.
     pub fn succeed(&mut self, learner: &Progress) {
         if let Some(server) = member(learner) {

@@ -228,6 +228,7 @@ impl Leader {
             return;
         };
         self.snapshot = Snapshotting::No;
+        common.snapshot_stall.note_end(written);
         for (link, least) in self.waiting_for_snapshot(common) {
             match written {
                 true if zxid < least => self.order_snapshot(common, link),

@@ -133,6 +133,8 @@ pub struct Cluster {
     pub deaf: BTreeSet<usize>,
     /// Servers whose disks get nothing done.
     pub stuck: BTreeSet<usize>,
+    /// Servers whose disks have room for the log, but for no snapshot.
+    pub full: BTreeSet<usize>,
     /// Servers that read no messages.
     pub behind: BTreeSet<usize>,
     /// Pairs of a sender and a receiver whose packets wait on their way.
@@ -213,6 +215,7 @@ impl Cluster {
             always_snapshot: false,
             deaf: BTreeSet::new(),
             stuck: BTreeSet::new(),
+            full: BTreeSet::new(),
             behind: BTreeSet::new(),
             held_up: BTreeSet::new(),
             lacks_dialect: BTreeSet::new(),

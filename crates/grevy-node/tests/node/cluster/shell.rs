@@ -191,6 +191,10 @@ impl Cluster {
                 self.run(at).tree = tree;
                 self.call(at, |node, now, tree, _| node.snapshot_installed(now, tree));
             }
+            Output::Snapshot(_) if self.full.contains(&at) => {
+                self.run(at).tree.abandon_snapshot();
+                self.call(at, |node, now, _, _| node.snapshot_done(now, false));
+            }
             Output::Snapshot(info) => {
                 let mut body = Vec::new();
                 while self.run(at).tree.snapshot_slice(3, &mut body) {}
