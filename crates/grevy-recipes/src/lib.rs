@@ -14,6 +14,7 @@ mod leader_latch;
 mod leader_observer;
 mod leader_selector;
 mod line;
+mod listing;
 mod live;
 mod lock;
 mod node_cache;

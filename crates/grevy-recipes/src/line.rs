@@ -1,9 +1,13 @@
 //! Common part of queues: elements are persistent sequential znodes, which are taken in the order
 //! of their names.
 
+use crate::listing::Listing;
 use crate::parents::{child, ensure_as};
 use crate::patience::{look, names_below, patient};
-use grevy_client::{Client, CreateOptions, Error, ErrorCode};
+use grevy_client::{Client, CreateOptions, Error, ErrorCode, Stat};
+
+/// Number of listed elements that others may have taken before a consumer asks for a new list.
+const MISSES: usize = 4;
 
 /// A queue whose elements' names start with `prefix`.
 #[derive(Debug, Clone)]
@@ -14,6 +18,8 @@ pub(crate) struct Line {
     /// The kind of the queue's own znode. [`Line::take`] needs a persistent one. A container's numbers begin anew, so a
     /// consumer could read one element and then delete a later one of the same name.
     pub parent: fn() -> CreateOptions,
+    /// The rest of the last list; `None` if a new element may pass the others.
+    pub listing: Option<Listing>,
 }
 
 impl Line {
@@ -36,10 +42,13 @@ impl Line {
 
     /// Takes the first element; waits if there is none.
     pub async fn take(&self) -> Result<Vec<u8>, Error> {
+        if let Some(data) = self.take_listed().await? {
+            return Ok(data);
+        }
         loop {
             let list = || self.client.get_children_and_watch(&self.path);
-            let (names, watch) = match patient(&self.client, list).await {
-                Ok((names, _, watch)) => (names, watch),
+            let (names, stat, watch) = match patient(&self.client, list).await {
+                Ok(listed) => listed,
                 // Does not create the znode: consumers may lack the right to.
                 Err(error) if error.is(ErrorCode::NoNode) => {
                     let exists = || self.client.exists_and_watch(&self.path);
@@ -50,7 +59,7 @@ impl Line {
                 }
                 Err(error) => return Err(error),
             };
-            if let Some(data) = self.take_first_of(names).await? {
+            if let Some(data) = self.take_first_of(names, &stat).await? {
                 return Ok(data);
             }
             watch.changed().await?;
@@ -59,8 +68,14 @@ impl Line {
 
     /// Takes the first element, if there is one.
     pub async fn try_take(&self) -> Result<Option<Vec<u8>>, Error> {
-        let names = self.names().await?;
-        self.take_first_of(names).await
+        if let Some(data) = self.take_listed().await? {
+            return Ok(Some(data));
+        }
+        match patient(&self.client, || self.client.get_children(&self.path)).await {
+            Ok((names, stat)) => self.take_first_of(names, &stat).await,
+            Err(error) if error.is(ErrorCode::NoNode) => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     /// Reads the first element, if there is one.
@@ -79,12 +94,44 @@ impl Line {
         Ok(self.in_order(names).len())
     }
 
-    async fn take_first_of(&self, names: Vec<String>) -> Result<Option<Vec<u8>>, Error> {
-        for name in self.in_order(names) {
+    /// Takes the first element of a new list, and remembers the later ones. `queue`: the metadata that came with the list.
+    async fn take_first_of(
+        &self,
+        names: Vec<String>,
+        queue: &Stat,
+    ) -> Result<Option<Vec<u8>>, Error> {
+        let mut names = self.in_order(names).into_iter();
+        while let Some(name) = names.next() {
             if let Some(data) = self.read(&name).await?
                 && self.delete(&name).await?
             {
+                if let Some(listing) = &self.listing {
+                    listing.replace(names, queue);
+                }
                 return Ok(Some(data));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Takes the next element of the last list. `None`: a new list is needed.
+    async fn take_listed(&self) -> Result<Option<Vec<u8>>, Error> {
+        let Some(listing) = &self.listing else {
+            return Ok(None);
+        };
+        for _ in 0..MISSES {
+            let Some(listed) = listing.first() else {
+                break;
+            };
+            let taken = match self.read_with_stat(&listed.name).await? {
+                Some((data, stat)) if listed.is(&stat) => {
+                    self.delete(&listed.name).await?.then_some(data)
+                }
+                _ => None,
+            };
+            listing.pass(&listed);
+            if taken.is_some() {
+                return Ok(taken);
             }
         }
         Ok(None)
@@ -112,9 +159,13 @@ impl Line {
 
     /// Returns the data of an element; `None` if the element is gone.
     pub async fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Error> {
+        Ok(self.read_with_stat(name).await?.map(|(data, _)| data))
+    }
+
+    async fn read_with_stat(&self, name: &str) -> Result<Option<(Vec<u8>, Stat)>, Error> {
         let path = child(&self.path, name);
         match patient(&self.client, || self.client.get_data(&path)).await {
-            Ok((data, _)) => Ok(Some(data)),
+            Ok(found) => Ok(Some(found)),
             Err(error) if error.is(ErrorCode::NoNode) => Ok(None),
             Err(error) => Err(error),
         }

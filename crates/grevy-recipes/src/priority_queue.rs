@@ -66,6 +66,7 @@ impl PriorityQueue {
             path: path.to_owned(),
             prefix: "entry-",
             parent: CreateOptions::persistent,
+            listing: None,
         })
     }
 

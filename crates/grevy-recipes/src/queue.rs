@@ -27,10 +27,12 @@
 //! **Session loss.** Elements stay. If the answer to a put is lost, the error says so
 //! (`OutcomeUnknown`): the element may be in the queue or not, and is not put again.
 //!
-//! **Cost.** One write to put; two reads and a write to take. The lists grow with the queue, so it
-//! should hold some thousands of elements at most. Each put wakes everybody who waits.
+//! **Cost.** One write to put; a read and a write to take. A handle and its clones remember their last list. They ask for
+//! a new one when that is used up, or when others have taken its next four elements. The lists grow with the queue, so
+//! with many consumers it should hold some thousands of elements at most. Each put wakes everybody who waits.
 
 use crate::line::Line;
+use crate::listing::Listing;
 use grevy_client::{Client, CreateOptions, Error};
 
 /// A queue: first in, first out, with each element delivered at most once. It works together with
@@ -58,6 +60,7 @@ impl Queue {
             path: path.to_owned(),
             prefix: "qn-",
             parent: CreateOptions::persistent,
+            listing: Some(Listing::default()),
         })
     }
 

@@ -84,6 +84,7 @@ impl WorkQueue {
                 path: child(path, "entries"),
                 prefix: "entry-",
                 parent: CreateOptions::container,
+                listing: None,
             },
             taken: child(path, "taken"),
             turn: Arc::default(),

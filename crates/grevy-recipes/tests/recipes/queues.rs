@@ -64,6 +64,59 @@ async fn a_name_is_not_used_again_after_the_queue_was_empty() {
 }
 
 #[tokio::test]
+async fn a_long_queue_is_listed_once_while_it_is_emptied() {
+    let server = TestServer::new("queue-long");
+    let client = server.client().await;
+    let queue = Queue::new(&client, "/queue");
+    for n in 0..100 {
+        queue.put(&[n]).await.unwrap();
+    }
+    let before = client.metrics().requests;
+    for n in (0..100).step_by(2) {
+        assert_eq!(queue.take().await.unwrap(), [n]);
+        assert_eq!(queue.try_take().await.unwrap(), Some(vec![n + 1]));
+    }
+    let requests = client.metrics().requests - before;
+    assert!(requests < 210, "{requests} requests");
+}
+
+#[tokio::test]
+async fn elements_that_others_have_taken_cost_few_reads() {
+    let server = TestServer::new("queue-passed");
+    let client = server.client().await;
+    let queue = Queue::new(&client, "/queue");
+    let other = Queue::new(&server.client().await, "/queue");
+    for n in 0..100 {
+        other.put(&[n]).await.unwrap();
+    }
+    assert_eq!(queue.take().await.unwrap(), [0]);
+    for _ in 1..99 {
+        other.take().await.unwrap();
+    }
+    let before = client.metrics().requests;
+    assert_eq!(queue.take().await.unwrap(), [99]);
+    let requests = client.metrics().requests - before;
+    assert!(requests < 10, "{requests} requests");
+}
+
+#[tokio::test]
+async fn a_queue_that_was_made_anew_keeps_its_order() {
+    let server = TestServer::new("queue-anew");
+    let client = server.client().await;
+    let queue = Queue::new(&client, "/queue");
+    for data in [b"a", b"b"] {
+        queue.put(data).await.unwrap();
+    }
+    assert_eq!(queue.take().await.unwrap(), b"a");
+    client.delete("/queue/qn-0000000001", None).await.unwrap();
+    client.delete("/queue", None).await.unwrap();
+    for data in [b"c", b"d"] {
+        queue.put(data).await.unwrap();
+    }
+    assert_eq!(queue.take().await.unwrap(), b"c");
+}
+
+#[tokio::test]
 async fn urgent_elements_come_first() {
     let server = TestServer::new("priorities");
     let client = server.client().await;
