@@ -1,5 +1,6 @@
 //! `grevy watch`.
 
+mod backlog;
 mod goal;
 
 use super::child::{Child, FAILED, Ran};
@@ -7,6 +8,7 @@ use crate::events::{Event, Events};
 use crate::exit::{At, Failure};
 use crate::znodes::connection::{SERVER, Target, no_server, znode_path};
 use crate::{interrupt, output};
+use backlog::Backlog;
 use clap::Args;
 use goal::Goal;
 use grevy_client::blocking::Client;
@@ -33,8 +35,9 @@ The command runs once for each change, one at a time. It gets these environment 
 GREVY_EVENT (created, changed, deleted, children or reconnected), GREVY_PATH, and GREVY_ZXID, the
 transaction, or -1 if the server does not report it. Without a command, the changes are printed. The
 event `reconnected` means that the connection was lost for a while: read the znodes again, because
-servers do not report changes from that time. If the session is lost, a new one is opened. If the
-command fails, a message is printed, and the next change runs it again. Ctrl-C ends the watch.
+servers do not report changes from that time. That event also stands for further changes while 256 MiB
+of them wait. If the session is lost, a new one is opened. If the command fails, a message is printed,
+and the next change runs it again. Ctrl-C ends the watch.
 
 Exit codes: with --once or --until, the command's own, or 0 without a command; 128 + N if signal N
 ended the watch.")]
@@ -72,7 +75,8 @@ struct Change {
 struct Changes<'a> {
     /// The znode that is watched.
     path: &'a str,
-    queue: VecDeque<Change>,
+    queue: VecDeque<Notice>,
+    backlog: Backlog,
     /// True if the watch has ended, so that another session is needed.
     has_ended: bool,
 }
@@ -127,23 +131,23 @@ fn watch(
         }
         watch => watch.at(path)?,
     };
-    let sender = events.sender();
+    let mut changes = Changes::new(path);
+    let (sender, backlog) = (events.sender(), changes.backlog.clone());
     client.spawn(async move {
-        while let Ok(notice) = watch.next().await
-            && sender.send(Event::Watched(notice)).is_ok()
-        {}
         // Sending fails only when this process is about to end.
+        while let Ok(notice) = watch.next().await {
+            if let Some(notice) = backlog.admit(notice) {
+                let _ = sender.send(Event::Watched(notice));
+            }
+        }
         let _ = sender.send(Event::Unwatched);
     });
-    let mut changes = Changes::new(path);
-    if first {
-        let reached = goal.begin(client, path, arguments.recursive)?;
-        changes.queue.extend(reached);
-    } else {
-        changes.reconnected();
-    }
+    let mut beginning = match first {
+        true => goal.begin(client, path, arguments.recursive)?,
+        false => Some(changes.reconnected()),
+    };
     loop {
-        if let Some(mut change) = changes.queue.pop_front() {
+        if let Some(mut change) = beginning.take().or_else(|| changes.next()) {
             if change.kind == RECONNECTED && goal.ends() && !arguments.recursive {
                 // Reads the znode after the watch is set again, so that no later change can be
                 // missed. If this fails, another `reconnected` follows.
@@ -166,7 +170,7 @@ fn watch(
         }
         match events.next(None) {
             Some(Event::Signal(number)) => return Ok(Some(signalled(number))),
-            Some(Event::Watched(notice)) => changes.note(notice),
+            Some(Event::Watched(notice)) => changes.queue.push_back(notice),
             Some(Event::Unwatched) => changes.has_ended = true,
             Some(Event::Connected | Event::Ended | Event::Key(_)) | None => {}
         }
@@ -291,7 +295,7 @@ fn tell(
                 signal = Some(number);
                 child.pass_on(number);
             }
-            Some(Event::Watched(notice)) => changes.note(notice),
+            Some(Event::Watched(notice)) => changes.queue.push_back(notice),
             Some(Event::Unwatched) => changes.has_ended = true,
             Some(Event::Connected | Event::Key(_)) | None => {}
         }
@@ -304,24 +308,27 @@ impl<'a> Changes<'a> {
         Self {
             path,
             queue: VecDeque::new(),
+            backlog: Backlog::default(),
             has_ended: false,
         }
     }
 
-    /// Adds a `reconnected` event, because changes may have been missed.
-    fn reconnected(&mut self) {
-        self.queue.push_back(Change {
+    /// Returns the event that tells of changes that may have been missed.
+    fn reconnected(&self) -> Change {
+        Change {
             kind: RECONNECTED,
             path: self.path.to_owned(),
             zxid: -1,
-        });
+        }
     }
 
-    /// Records what the watch reports. After a lost connection, servers do not report the changes in
+    /// Takes the oldest change. After a lost connection, servers do not report the changes in
     /// between (`DataTree.setWatches`).
-    fn note(&mut self, notice: Notice) {
+    fn next(&mut self) -> Option<Change> {
+        let notice = self.queue.pop_front()?;
+        self.backlog.release(&notice);
         let Notice::Event(event) = notice else {
-            return self.reconnected();
+            return Some(self.reconnected());
         };
         let kind = match event.kind {
             EventType::NodeCreated => "created",
@@ -329,11 +336,11 @@ impl<'a> Changes<'a> {
             EventType::NodeDataChanged => "changed",
             EventType::NodeChildrenChanged => "children",
         };
-        self.queue.push_back(Change {
+        Some(Change {
             kind,
             path: event.path,
             zxid: event.zxid.map_or(-1, |zxid| zxid.0),
-        });
+        })
     }
 }
 
