@@ -1,16 +1,19 @@
 //! Looks up the addresses of servers, and remembers them for an outage of the name servers.
 //!
 //! A client that loses its connection during such an outage would otherwise lose its session. An answer that a name is unknown
-//! ends the memory, because another program may have got that name's address.
+//! ends the memory, because another program may have got that name's address. Some name servers report an unknown name
+//! like an outage, so the same holds for a name that fails while others are found.
 
 use crate::address::HostPort;
 use grevy_proto::address::is_outage_of_name_servers;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 /// Time that a lookup has before earlier addresses are used. The system waits five seconds for each name server that is down.
@@ -19,6 +22,8 @@ const PATIENCE: Duration = Duration::from_secs(1);
 const SHORT_PATIENCE: Duration = Duration::from_millis(200);
 /// Time before names are looked up ahead. A program that ends at once must not wait for these lookups.
 const LATER: Duration = Duration::from_secs(1);
+/// Number of other names that are looked up to tell an outage from an unknown name.
+const WITNESSES: usize = 4;
 /// Most names to remember.
 const MOST: usize = 1024;
 
@@ -36,8 +41,43 @@ pub(crate) async fn look_up(server: &HostPort) -> io::Result<Vec<SocketAddr>> {
         return Ok(vec![SocketAddr::new(address, server.port)]);
     }
     let name = (server.host.clone(), server.port);
-    let lookup = tokio::net::lookup_host(name.clone());
-    or_known(name, async { Ok(lookup.await?.collect()) }).await
+    let others = async { is_any_found(witnesses(&name).into_iter().map(resolve)).await };
+    or_known(name.clone(), resolve(name.clone()), others).await
+}
+
+async fn resolve(name: Name) -> io::Result<Vec<SocketAddr>> {
+    Ok(tokio::net::lookup_host(name).await?.collect())
+}
+
+/// Returns the known names that are most like this one. These probably belong to the same ensemble.
+fn witnesses((host, _): &Name) -> Vec<Name> {
+    let shared = |other: &str| {
+        host.bytes()
+            .zip(other.bytes())
+            .take_while(|(a, b)| a == b)
+            .count()
+    };
+    let mut others: Vec<_> = known().keys().filter(|it| it.0 != *host).cloned().collect();
+    others.sort_by_cached_key(|(other, _)| Reverse(shared(other)));
+    others.truncate(WITNESSES);
+    others
+}
+
+/// Whether one of these lookups succeeds soon. Names of this machine are found without name servers, and do not count.
+async fn is_any_found<F>(lookups: impl Iterator<Item = F>) -> bool
+where
+    F: Future<Output = io::Result<Vec<SocketAddr>>> + Send + 'static,
+{
+    let mut running: JoinSet<_> = lookups.collect();
+    let is_found = async {
+        while let Some(ended) = running.join_next().await {
+            if matches!(ended, Ok(Ok(found)) if found.iter().any(|it| !it.ip().is_loopback())) {
+                return true;
+            }
+        }
+        false
+    };
+    timeout(SHORT_PATIENCE, is_found).await.unwrap_or(false)
 }
 
 /// Looks up those of the `servers` in the background whose addresses are not known yet.
@@ -55,9 +95,11 @@ pub(crate) fn look_up_ahead(servers: &[HostPort]) {
     }
 }
 
+/// Returns the result of the `lookup`, or earlier addresses during an outage. `are_others_found` runs only after a quick failure.
 async fn or_known(
     name: Name,
     lookup: impl Future<Output = io::Result<Vec<SocketAddr>>> + Send + 'static,
+    are_others_found: impl Future<Output = bool>,
 ) -> io::Result<Vec<SocketAddr>> {
     let earlier = known().get(&name).cloned();
     let patience = match IS_UNANSWERED.swap(true, Ordering::Relaxed) {
@@ -65,9 +107,10 @@ async fn or_known(
         false => PATIENCE,
     };
     // A late answer serves the next attempt.
+    let looked_up = name.clone();
     let running = tokio::spawn(async move {
         let found = lookup.await;
-        note(name, &found);
+        note(looked_up, &found);
         found
     });
     let found = async { running.await.map_err(io::Error::other)? };
@@ -76,6 +119,10 @@ async fn or_known(
     };
     match timeout(patience, found).await {
         Ok(found) if !is_outage(&found) => found,
+        Ok(failure) if are_others_found.await => {
+            known().remove(&name);
+            failure
+        }
         _ => Ok(earlier),
     }
 }
@@ -117,7 +164,9 @@ mod tests {
 
     async fn after(host: &str, found: Result<u16, &str>) -> Option<Vec<SocketAddr>> {
         let found = found.map(at).map_err(io::Error::other);
-        or_known((host.into(), 1), ready(found)).await.ok()
+        or_known((host.into(), 1), ready(found), ready(false))
+            .await
+            .ok()
     }
 
     #[tokio::test]
@@ -127,6 +176,25 @@ mod tests {
         assert_eq!(after("gone", Err(OUTAGE)).await, Some(at(7)));
         assert_eq!(after("gone", Err("Name or service not known")).await, None);
         assert_eq!(after("gone", Err(OUTAGE)).await, None);
+    }
+
+    #[tokio::test]
+    async fn a_name_that_fails_while_others_are_found_is_forgotten() {
+        after("stopped", Ok(7)).await;
+        let failure = ready(Err(io::Error::other(OUTAGE)));
+        let found = or_known(("stopped".into(), 1), failure, ready(true)).await;
+        assert_eq!(found.ok(), None);
+        assert_eq!(after("stopped", Err(OUTAGE)).await, None);
+    }
+
+    #[tokio::test]
+    async fn only_the_address_of_another_machine_shows_that_name_servers_answer() {
+        let (failure, elsewhere) = (Err(OUTAGE), Ok(vec![([192, 0, 2, 1], 1).into()]));
+        for (last, expected) in [(Ok(at(7)), false), (elsewhere, true)] {
+            let results = [failure.clone(), last].into_iter();
+            let lookups = results.map(|it| ready(it.map_err(io::Error::other)));
+            assert_eq!(is_any_found(lookups).await, expected);
+        }
     }
 
     #[tokio::test]
@@ -147,10 +215,17 @@ mod tests {
         let name = || ("slow".to_owned(), 1);
         after("slow", Ok(7)).await;
         let (answer, lookup) = tokio::sync::oneshot::channel();
-        let found = or_known(name(), async { lookup.await.map_err(io::Error::other) });
+        let found = or_known(
+            name(),
+            async { lookup.await.map_err(io::Error::other) },
+            ready(true),
+        );
         assert_eq!(found.await.unwrap(), at(7));
         answer.send(at(8)).unwrap();
         tokio::task::yield_now().await;
-        assert_eq!(or_known(name(), pending()).await.unwrap(), at(8));
+        assert_eq!(
+            or_known(name(), pending(), ready(true)).await.unwrap(),
+            at(8)
+        );
     }
 }

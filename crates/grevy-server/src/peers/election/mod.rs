@@ -255,6 +255,13 @@ impl Context {
         Some(peer)
     }
 
+    /// Whether another peer than `server` would answer at this election address.
+    fn has_other_at(&self, server: ServerId, address: &HostPort) -> bool {
+        let is_other =
+            |(id, entry): (&ServerId, &PeerTask)| *id != server && entry.peer.is_at(address);
+        self.peers.lock().iter().any(is_other)
+    }
+
     fn tell_address(&self, server: ServerId, peer: &Peer) {
         let roster = self.roster.read();
         let member = roster.get(server);

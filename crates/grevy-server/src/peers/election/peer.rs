@@ -132,6 +132,16 @@ impl Peer {
         self.contact.lock().seen
     }
 
+    /// Whether the server was last seen at this address, and has its port.
+    pub(super) fn is_at(&self, address: &HostPort) -> bool {
+        let contact = self.contact.lock();
+        let mut own = contact.configured.iter().flatten().chain(&contact.told);
+        contact
+            .seen
+            .is_some_and(|seen| address.host.parse() == Ok(seen))
+            && own.any(|own| own.port == address.port)
+    }
+
     fn is_wanted(&self) -> bool {
         self.contact.lock().wanted
     }
@@ -291,10 +301,12 @@ impl Peer {
         let own = context.own_addresses.read().clone();
         let mut addresses = reach::addresses(given, self.seen(), &own);
         // Another server may have taken over the address from which this one called. That address is the last resort.
-        let remembered = match calls {
+        let mut remembered = match calls {
             true => Vec::new(),
             false => std::mem::take(&mut addresses.then),
         };
+        // Some name servers answer for a stopped container as in an outage. Its successor's votes would count twice.
+        remembered.retain(|address| !context.has_other_at(self.server, address));
         let is_nameless = given.iter().all(|it| Reach::of(&it.host) == Reach::Nowhere);
         let named = configured.filter(|_| is_nameless);
         let host = named.or(addresses.first.first()).map_or("", |it| &it.host);

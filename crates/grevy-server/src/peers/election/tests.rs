@@ -624,3 +624,18 @@ async fn the_address_of_a_dialled_server_is_kept_for_its_quorum_port() {
     subject.hears(Event::Peer(1, true)).await;
     assert_eq!(subject.election.seen(ServerId(1)), Some(address.ip()));
 }
+
+#[tokio::test]
+async fn an_address_counts_as_taken_where_another_server_with_its_port_has_answered() {
+    let (_listener, address) = bind().await;
+    let mut subject = Subject::new(3, &[(2, address)]);
+    subject.hears(Event::Peer(2, true)).await;
+    let is_taken = |server, address: String| {
+        let context = &subject.election.context;
+        context.has_other_at(ServerId(server), &address.parse().unwrap())
+    };
+    assert!(is_taken(1, address.to_string()));
+    assert!(!is_taken(2, address.to_string()));
+    assert!(!is_taken(1, format!("{}:1", address.ip())));
+    assert!(!is_taken(1, format!("127.0.0.2:{}", address.port())));
+}
