@@ -122,6 +122,8 @@ fn back_up(arguments: &Arguments, out: &mut dyn Write) -> Result<(), Failure> {
             let before = before.filter(|gap| gap.is_final || taken.is_apart);
             match after {
                 Ok(after) => after.or(before).map(|gap| gap.why),
+                // The next run copies the rest of the log.
+                Err(failure) if failure.exit == Exit::Interrupted => return Err(failure),
                 Err(failure) => Some(failure),
             }
         }
