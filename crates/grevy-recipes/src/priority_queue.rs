@@ -5,7 +5,10 @@
 //! three digits, and the number. Consumers take the smallest name, so a smaller priority is more
 //! urgent.
 //!
-//! **Delivery**, **session loss** and **cost** are those of a [`Queue`](crate::Queue).
+//! **Delivery** and **session loss** are those of a [`Queue`](crate::Queue).
+//!
+//! **Cost.** One write to put; a list, a read and a write to take, because a new element may pass the others.
+//! The lists grow with the queue, so it should hold some thousands of elements at most. Each put wakes everybody who waits.
 
 use crate::line::Line;
 use grevy_client::{Client, CreateOptions, Error};
