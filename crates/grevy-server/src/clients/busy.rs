@@ -33,6 +33,8 @@ const BUSY: usize = 64;
 /// Work for busy connections after which the worker looks for new requests. No turn counts for more, so that no
 /// connection waits for many turns of each other one.
 const ROUND: usize = 1024;
+/// Bytes of waiting events from which on a connection is busy. Hundreds of watchers get these at the same time.
+const MANY_EVENTS: usize = 4 << 10;
 /// Work for closing a socket and forgetting its connection.
 const ENDING: usize = BUSY;
 /// Work for one step of cleaning up after a connection.
@@ -345,6 +347,13 @@ impl Busyness {
         );
         if !has_more && let Some(idle) = idle() {
             *self = BUSY_LINE.with_borrow_mut(|busy| busy.wake_up(id, idle, self.is_member, waker));
+        }
+    }
+
+    /// Prepares for [`Busyness::poll_turn`]. So many bytes of events wait, which the turn would have to send first.
+    pub fn expect_events(&mut self, bytes: usize) {
+        if bytes >= MANY_EVENTS {
+            self.work = self.work.max(BUSY as u16);
         }
     }
 

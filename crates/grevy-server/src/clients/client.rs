@@ -197,7 +197,12 @@ impl Wire {
 
     /// Whether a session is open, and events are known to wait for it.
     fn has_unsent_events(&mut self) -> bool {
-        self.conn.session().is_some() && self.unsent() > self.conn.unsent_answers()
+        self.conn.session().is_some() && self.unsent_events() > 0
+    }
+
+    /// Bytes of unsent output that are no answers.
+    fn unsent_events(&mut self) -> usize {
+        self.unsent().saturating_sub(self.conn.unsent_answers())
     }
 
     /// Whether the task waits for an answer, and may go on before the events are sent.
@@ -352,6 +357,13 @@ impl Client {
             true => self.wire.try_lock_for(SOON),
             false => Some(self.wire()),
         }
+    }
+
+    /// Bytes of events that are known to wait; none while another thread has the connection.
+    fn unsent_events(&self) -> usize {
+        self.wire
+            .try_lock()
+            .map_or(0, |mut wire| wire.unsent_events())
     }
 
     /// Keeps the task from handling frames until [`Client::resume`] is called as often.

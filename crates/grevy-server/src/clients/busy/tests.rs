@@ -60,6 +60,21 @@ async fn a_busy_connection_that_has_rested_does_not_wait_in_line() {
     }
 }
 
+#[test]
+fn watchers_with_many_events_wait_in_line_and_those_with_few_pass() {
+    let cx = Context::from_waker(Waker::noop());
+    let has_turn = |id, events| {
+        let mut busyness = Busyness::default();
+        busyness.expect_events(events);
+        let turn = busyness.poll_turn(ClientId(id), &cx, Duration::default);
+        turn.is_ready()
+    };
+    // A long backlog takes no more of a round than a short one, so that a slow watcher's pings are answered soon.
+    let at_once = (0..300).filter(|id| has_turn(*id, MANY_EVENTS << (id % 10)));
+    assert_eq!(at_once.count(), ROUND / BUSY);
+    assert!(has_turn(300, MANY_EVENTS - 1));
+}
+
 #[tokio::test]
 async fn ends_that_come_together_wait_in_line() {
     let cx = Context::from_waker(Waker::noop());

@@ -159,6 +159,7 @@ impl Serve {
         let mut busyness = self.busyness;
         busyness.wake_up(client.id, cx.waker(), || self.idle(cx));
         self.busyness = busyness;
+        self.busyness.expect_events(client.unsent_events());
         let turn = self.busyness.poll_turn(client.id, cx, || client.silence());
         client
             .awaits_turn
