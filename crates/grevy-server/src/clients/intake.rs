@@ -107,6 +107,7 @@ impl Intake {
         // Spares the caches of the other threads.
         if cut != self.cut.load(Ordering::Relaxed) {
             self.cut.store(cut, Ordering::SeqCst);
+            self.throng.shrink_to(room.share());
         }
     }
 
@@ -370,6 +371,15 @@ mod tests {
         assert_eq!(limit_after(true), LIMIT / 4);
         intake.give_back(1);
         assert_eq!(limit_after(true), LIMIT);
+    }
+
+    #[test]
+    fn the_room_of_the_throng_shrinks_and_returns_with_the_limit() {
+        let intake = shrunk();
+        (0..50).for_each(|_| intake.throng.count(&mut 0, 30));
+        assert!(intake.throng.is_full_for(30));
+        intake.applied(Zxid(1), Zxid(1), true);
+        assert!(!intake.throng.is_full_for(30));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! The [intake](super::intake) lets each client have thirty short writes under way. With thousands of such clients, any
 //! further write would wait for a hundred thousand. Beyond a limit, these clients therefore take turns in a line of their
 //! own. A client with two writes or fewer does not join this line. The wait is limited, because a client's pings
-//! wait behind its write.
+//! wait behind its write. The limit [shrinks](super::room) with that of the intake.
 //!
 //! Clients with fewer writes go first. A steady writer has a third write as soon as answers are a little late. After a whole
 //! round in line, that client would have as many as the others.
@@ -18,6 +18,8 @@ use std::time::Instant;
 
 /// Writes under way from which on connections wait. The intake has room for as many.
 const LIMIT: usize = 4000;
+/// The smallest share of the limit. Less hardly shortens the waits of others, and a few reserved turns would fill it.
+const LEAST: f32 = 0.25;
 /// A connection's writes are counted in steps of this many. Fewer do not count and do not wait.
 const STEP: usize = 3;
 /// Writes for which a connection gets room when it leaves the line. No connection counts with more.
@@ -33,6 +35,8 @@ pub(crate) struct Throng {
     waiting: AtomicUsize,
     /// The multiple of the limit that holds on a slow disk; 0 on a quick one.
     times: AtomicUsize,
+    /// Writes by which the limit is below [`LIMIT`] at present.
+    cut: AtomicUsize,
 }
 
 /// The connections that wait.
@@ -82,6 +86,12 @@ impl Throng {
         self.times.store(times, Ordering::Relaxed);
     }
 
+    /// Allows only a share of the limit, because writes wait long behind each other.
+    pub fn shrink_to(&self, share: f32) {
+        let cut = (LIMIT as f32 * (1.0 - share.max(LEAST))) as usize;
+        self.cut.store(cut, Ordering::SeqCst);
+    }
+
     /// Updates the writes that a connection has under way. `counted`: the number that was counted last.
     #[inline]
     pub fn count(&self, counted: &mut u8, writes: usize) {
@@ -106,7 +116,8 @@ impl Throng {
     }
 
     fn is_full(&self) -> bool {
-        self.writes.load(Ordering::SeqCst) >= LIMIT * self.times.load(Ordering::Relaxed).max(1)
+        let limit = LIMIT - self.cut.load(Ordering::SeqCst);
+        self.writes.load(Ordering::SeqCst) >= limit * self.times.load(Ordering::Relaxed).max(1)
     }
 
     /// Puts a connection with so many unanswered `writes` in line, until it is `due` at most. Returns `false` if nobody else waits and there is room by now.
@@ -215,6 +226,23 @@ mod tests {
             line.push(ClientId(0), 4, never());
         }
         assert!((1..4000).contains(&passed), "{passed}");
+    }
+
+    #[test]
+    fn the_limit_shrinks_to_a_quarter_and_grows_again() {
+        let throng = Throng::default();
+        let room = |share| {
+            throng.shrink_to(share);
+            let mut counts = Vec::new();
+            while !throng.is_full_for(STEP) {
+                let mut counted = 0;
+                throng.count(&mut counted, TURN.into());
+                counts.push(counted);
+            }
+            counts.iter_mut().for_each(|it| throng.count(it, 0));
+            counts.len()
+        };
+        assert_eq!([0.5, 0.01, 1.0].map(room), [67, 34, 134]);
     }
 
     #[test]
