@@ -77,6 +77,11 @@ impl Intake {
         }
     }
 
+    /// Notes that the log's disk has been busy with data for this time.
+    pub(crate) fn disk_worked(&self, time: Duration) {
+        self.room.lock().note_disk_work(time);
+    }
+
     /// The effort of long writes under way from which on no further one begins. On a slow disk, their work may take
     /// about as long as a sync.
     pub(crate) fn room_for_long_writes(&self) -> usize {

@@ -3,7 +3,7 @@
 //! A fixed room cannot suit all ensembles. Each write waits behind the rooms of all servers, which takes long on busy
 //! processors. Yet far servers and slow disks need much under way. The room therefore shrinks while writes take longer than
 //! an aim, and grows again while they are quicker. The aim allows for the time that a write takes without any queue.
-//! A slow write alone proves no queue. The room shrinks only if processors are busy, or if packets wait between the servers.
+//! A slow write alone proves no queue. The room shrinks only if processors or the disk are busy, or if packets wait between the servers.
 
 use grevy_node::Time;
 use grevy_proto::Epoch;
@@ -18,7 +18,7 @@ const AIM: Duration = Duration::from_millis(12);
 /// The aim is at least this multiple of a sync, and of a write without a queue. Under load, a write also waits for the
 /// sync before its own.
 const TIMES_OWN: u32 = 3;
-/// While the server uses less than this part of a processor, writes wait for the network or for a disk. A smaller room
+/// While the server's [`Usage`] is lower, writes wait for the network or for the fixed time of syncs. A smaller room
 /// would only waste that time, unless a link is narrow.
 const BUSY: f32 = 0.3;
 /// Shortest time over which the use of processors is measured.
@@ -108,6 +108,11 @@ impl Room {
         self.aim.sync()
     }
 
+    /// Notes that this server's disk has been busy with the data of its log.
+    pub fn note_disk_work(&mut self, time: Duration) {
+        self.usage.disk += time;
+    }
+
     /// Notes an answered write, and takes a step if a round is over. `used` returns the server's processor time so far.
     pub fn note(&mut self, trip: Trip, used: impl FnOnce() -> Duration) {
         let took = (trip.answered - trip.accepted).max(Duration::from_micros(1));
@@ -161,21 +166,23 @@ impl Aim {
     }
 }
 
-/// The server's use of processors.
+/// The server's use of processors, and of its disk as one more.
 #[derive(Debug, Default)]
 struct Usage {
-    /// The end of the last measurement, and the processor time until then.
+    /// The disk's time for data so far. The fixed time of each sync does not count, because a smaller room would not shorten it.
+    disk: Duration,
+    /// The end of the last measurement, and the time that was used until then.
     last: (Time, Duration),
-    /// The number of processors that were busy in that measurement.
+    /// The number of processors and disks that were busy in that measurement.
     busy: f32,
 }
 
 impl Usage {
-    /// Returns the number of processors that were busy lately. Seldom calls `used`, which asks the system.
+    /// Returns the number of processors and disks that were busy lately. Seldom calls `used`, which asks the system.
     fn measure(&mut self, now: Time, used: impl FnOnce() -> Duration) -> f32 {
         let (since, before) = self.last;
         if now - since >= MEASURED {
-            self.last = (now, used());
+            self.last = (now, used() + self.disk);
             let used = self.last.1.saturating_sub(before);
             self.busy = used.div_duration_f32(now - since);
         }
@@ -291,6 +298,20 @@ mod tests {
         server.only_writes = true;
         server.run(100, 50.0, 15.0);
         assert_eq!(server.room.share, 1.0);
+    }
+
+    #[test]
+    fn a_queue_at_a_disk_that_is_busy_with_data_shrinks_although_processors_are_idle() {
+        let mut server = Server::near();
+        server.only_writes = true;
+        let mut took = 0.0;
+        for _ in 0..40 {
+            took = 2.0 + 60.0 * server.room.share;
+            let for_data = Duration::from_secs_f32((took - 2.0) / 1000.0);
+            server.room.note_disk_work(for_data);
+            server.run(1, took, 0.0);
+        }
+        assert!((11.0..13.0).contains(&took), "{took}");
     }
 
     #[test]

@@ -24,6 +24,10 @@ impl Reports for Driver {
         self.clients.intake.synced(time);
     }
 
+    fn bytes_took(&self, time: Duration) {
+        self.clients.intake.disk_worked(time);
+    }
+
     fn epochs_saved(&self, accepted: Epoch, current: Epoch) {
         let now = self.clock.now();
         self.with_node(|node, _| node.epochs_saved(now, accepted, current));

@@ -394,7 +394,9 @@ fn commit(shared: &Arc<Shared>, log: &mut Log, unsynced: Option<Unsynced>) -> Re
             took.as_millis()
         );
     }
-    shared.node.sync_took(delay(took, bytes));
+    let delay = delay(took, bytes);
+    shared.node.sync_took(delay);
+    shared.node.bytes_took(took - delay);
     shared.node.log_synced(last);
     Ok(())
 }

@@ -32,6 +32,8 @@ pub trait Reports: Send + Sync {
     fn log_synced(&self, last: Zxid);
     /// A sync of the log has taken this much longer than its size explains.
     fn sync_took(&self, _time: Duration) {}
+    /// The size of a sync explains this much of its time.
+    fn bytes_took(&self, _time: Duration) {}
     /// The epochs are durable.
     fn epochs_saved(&self, accepted: Epoch, current: Epoch);
     /// Loading the state makes progress, for a truncation or from the leader's snapshot.
