@@ -9,6 +9,7 @@ mod busy;
 pub mod client;
 pub mod deadlines;
 pub mod dispatch;
+mod entrance;
 mod equal_output;
 pub(crate) mod fair_line;
 pub mod farewells;

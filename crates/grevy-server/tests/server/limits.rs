@@ -1,6 +1,6 @@
 //! Tests the limits on frames and connections.
 
-use crate::client::{Client, request_frame};
+use crate::client::{Client, connect_frame, request_frame, wait_for_end};
 use crate::test_server::{NEIGHBOURS, PATIENCE, TestServer};
 use grevy_node::effort;
 use grevy_proto::multi::{MultiOp, encode_multi};
@@ -341,13 +341,43 @@ fn connections_of_one_address_are_counted() {
     let server = TestServer::new("connections", "maxClientCnxns=3\n");
     let mut clients: Vec<_> = (0..3).map(|_| Client::connect(server.address)).collect();
     let refused = TcpStream::connect(server.address).expect("the port is open");
-    crate::client::wait_for_end(refused);
+    wait_for_end(refused);
     drop(clients.pop());
     server.wait_until(
         || server.parts.serving.clients.len() < 3,
         "the connection ends",
     );
     assert_eq!(Client::connect(server.address).get("/"), ErrorCode::Ok);
+}
+
+#[test]
+fn a_full_server_answers_words_and_refuses_clients() {
+    for limit in ["maxClientCnxns", "maxCnxns"] {
+        let lines = format!("{limit}=2\n4lw.commands.whitelist=*\n");
+        let server = TestServer::new(&format!("full-{limit}"), &lines);
+        let _clients = [(); 2].map(|()| Client::connect(server.address));
+        assert_eq!(server.word(b"ruok"), "imok");
+        assert_eq!(server.word(b"cons\n").matches("sid=").count(), 2);
+        let rejected = || server.parts.serving.metrics.connections_rejected.get();
+        assert_eq!(rejected(), 0);
+
+        let mut refused = TcpStream::connect(server.address).expect("the port is open");
+        let hello = connect_frame(PATIENCE);
+        refused.write_all(&hello).expect("the system takes it");
+        wait_for_end(refused);
+        assert_eq!(rejected(), 1);
+        assert_eq!(server.word(b"cons").matches("sid=").count(), 2);
+    }
+}
+
+#[test]
+fn a_full_server_refuses_and_counts_all_silent_connections() {
+    let server = TestServer::new("full-silent", "maxCnxns=1\n");
+    let _client = Client::connect(server.address);
+    let connect = |_| TcpStream::connect(server.address).expect("the port is open");
+    let silent: Vec<_> = (0..100).map(connect).collect();
+    silent.into_iter().for_each(wait_for_end);
+    assert_eq!(server.parts.serving.metrics.connections_rejected.get(), 100);
 }
 
 #[test]
