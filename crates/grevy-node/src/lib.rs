@@ -74,7 +74,7 @@ pub use grevy_zab::{
 pub use node::{Node, Status};
 pub use output::{Broken, Output, Service};
 pub use request::Request;
-pub use restoring::{RestoreError, Restored};
+pub use restoring::{DryRun, RestoreError, Restored};
 pub use shell::Shell;
 pub use tally::Tally;
 pub use time::{Now, Time};

@@ -3,10 +3,13 @@
 //! that: learners, watches, logs and snapshots take it like any other write, as a whole or not at
 //! all.
 
+use crate::NodeConfig;
 use crate::node::Node;
 use crate::time::Now;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
+use core::ops::Deref;
 use grevy_proto::restore::MAX_RESTORE;
 use grevy_proto::txn::{Txn, TxnHeader, encode_entry};
 use grevy_proto::{Epoch, SessionId, Xid, Zxid};
@@ -71,6 +74,69 @@ pub struct Restored {
     pub zxid: Option<Zxid>,
 }
 
+/// Tells what a restore would change, without the node. Begins with [`Node::begin_dry_run`].
+pub struct DryRun {
+    config: Arc<NodeConfig>,
+    limits: Limits,
+    now: Now,
+    zxid: Zxid,
+}
+
+/// The restores that all servers of the ensemble can take.
+#[derive(Clone, Copy)]
+struct Limits {
+    /// Whether all servers know restores.
+    may_be_long: bool,
+    /// The longest entry that other servers take, in bytes.
+    usual: usize,
+}
+
+impl DryRun {
+    /// Says what would change, after a whole comparison. `tree` is called for every few znodes, and
+    /// writes may go on between two calls.
+    ///
+    /// # Errors
+    /// The restore would be refused.
+    pub fn run<T: Deref<Target = Tree>>(
+        self,
+        backup: &Backup,
+        comparison: Comparison,
+        tree: impl FnMut() -> T,
+    ) -> Result<Restored, RestoreError> {
+        let context = context(&self.config.prepare, self.now, self.zxid);
+        let (prepared, changes) = comparison.rehearse(backup, &context, tree);
+        self.limits.encode(&context, &prepared)?;
+        Ok(Restored {
+            changes,
+            zxid: None,
+        })
+    }
+}
+
+impl Limits {
+    /// Returns the entry for the log. `None`: nothing has to change.
+    fn encode(
+        self,
+        context: &Context<'_>,
+        Prepared { txn, digest }: &Prepared<'_>,
+    ) -> Result<Option<Vec<u8>>, RestoreError> {
+        let parts = match txn {
+            Txn::Multi(parts) if !parts.is_empty() => parts,
+            _ => return Ok(None),
+        };
+        let mut entry = Vec::new();
+        encode_entry(&context.header(txn), txn, *digest, &mut entry);
+        let has_acl = || parts.iter().any(|part| matches!(part, Txn::SetAcl(_)));
+        match entry.len() {
+            len if len > MAX_RESTORE => Err(RestoreError::TooLong),
+            len if !self.may_be_long && (len > self.usual || has_acl()) => {
+                Err(RestoreError::ForOthers)
+            }
+            _ => Ok(Some(entry)),
+        }
+    }
+}
+
 impl Node {
     /// Begins to compare the tree with a backup. Only a leader can do that.
     ///
@@ -113,8 +179,32 @@ impl Node {
         }
     }
 
-    /// Proposes the restore of a backup, after a whole comparison. `only_asks`: says what would
-    /// change, and changes nothing. The restore has happened once the tree is at its zxid.
+    /// Begins a dry run, for which no write has to wait.
+    ///
+    /// # Errors
+    /// This server does not lead.
+    pub fn begin_dry_run(&self, now: Now) -> Result<DryRun, RestoreError> {
+        if !self.decides_writes() || self.is_stopping() {
+            return Err(RestoreError::NotLeading);
+        }
+        Ok(DryRun {
+            config: self.config.clone(),
+            limits: self.restore_limits(),
+            now,
+            zxid: self.peer.next_zxid(),
+        })
+    }
+
+    fn restore_limits(&self) -> Limits {
+        Limits {
+            may_be_long: self.peer.may_restore(),
+            usual: self.config.max_entry,
+        }
+    }
+
+    /// Proposes the restore of a backup, after a whole comparison. The restore has happened once the tree is at its zxid.
+    ///
+    /// `only_asks`: says what would change, and changes nothing. [`Node::begin_dry_run`] does so without holding up writes.
     ///
     /// # Errors
     /// The restore is refused.
@@ -136,41 +226,21 @@ impl Node {
         }
         let zxid = self.peer.next_zxid();
         let context = context(&self.config.prepare, now, zxid);
-        let (may_be_long, usual) = (self.peer.may_restore(), self.config.max_entry);
-        let mut entry = Vec::new();
-        let mut refusal = None;
+        let (limits, mut entry) = (self.restore_limits(), Ok(None));
         let keeps = |prepared: &Prepared<'_>, _: &Changes| {
-            let Txn::Multi(parts) = &prepared.txn else {
-                return false;
-            };
-            encode_entry(
-                &context.header(&prepared.txn),
-                &prepared.txn,
-                prepared.digest,
-                &mut entry,
-            );
-            let has_acl = parts.iter().any(|part| matches!(part, Txn::SetAcl(_)));
-            refusal = match entry.len() {
-                len if len > MAX_RESTORE => Some(RestoreError::TooLong),
-                len if !may_be_long && (len > usual || has_acl) => Some(RestoreError::ForOthers),
-                _ => None,
-            };
-            refusal.is_none() && !parts.is_empty() && !only_asks
+            entry = limits.encode(&context, prepared);
+            matches!(entry, Ok(Some(_))) && !only_asks
         };
         let restored = self
             .pending
             .restore(tree, backup, comparison, &context, keeps);
         let (prepared, changes) = restored.map_err(|Interrupted| RestoreError::Interrupted)?;
-        if let Some(refusal) = refusal {
-            return Err(refusal);
-        }
-        let is_empty = matches!(&prepared.txn, Txn::Multi(parts) if parts.is_empty());
-        if is_empty || only_asks {
+        let Some(entry) = entry?.filter(|_| !only_asks) else {
             return Ok(Restored {
                 changes,
                 zxid: None,
             });
-        }
+        };
         let header = context.header(&prepared.txn);
         self.propose_entry(now, header, entry.into(), None, None);
         // Logs begin a new file with it. So a Java server that starts from the snapshot behind the
@@ -228,5 +298,47 @@ fn context(config: &PrepareConfig, now: Now, zxid: Zxid) -> Context<'_> {
         session_state: Ok(()),
         ephemeral_state: Ok(()),
         reconfigure: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloc::vec;
+    use grevy_proto::txn::{SetAclTxn, SetDataTxn};
+
+    #[test]
+    fn restores_that_some_server_cannot_take_are_refused() {
+        let set = |len| {
+            Txn::SetData(SetDataTxn {
+                path: "/a".into(),
+                data: Some(vec![0; len].into()),
+                version: 1,
+                reconfig: false,
+            })
+        };
+        let set_acl = || {
+            Txn::SetAcl(SetAclTxn {
+                path: "/a".into(),
+                acl: Vec::new(),
+                version: 1,
+            })
+        };
+        let config = PrepareConfig::default();
+        let (time, wall_ms) = (crate::Time(0), 0);
+        let context = context(&config, Now { time, wall_ms }, Zxid(1));
+        for (may_be_long, parts, has_entry) in [
+            (false, vec![], Ok(false)),
+            (false, vec![set(900)], Ok(true)),
+            (false, vec![set(1000)], Err(RestoreError::ForOthers)),
+            (false, vec![set_acl()], Err(RestoreError::ForOthers)),
+            (true, vec![set(1000), set_acl()], Ok(true)),
+            (true, vec![set(MAX_RESTORE)], Err(RestoreError::TooLong)),
+        ] {
+            let (usual, txn) = (1000, Txn::Multi(parts));
+            let prepared = Prepared { txn, digest: None };
+            let entry = Limits { may_be_long, usual }.encode(&context, &prepared);
+            assert_eq!(entry.map(|entry| entry.is_some()), has_entry);
+        }
     }
 }

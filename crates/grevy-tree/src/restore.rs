@@ -23,8 +23,8 @@ const BUILT_IN: [&str; 3] = ["/zookeeper", "/zookeeper/config", "/zookeeper/quot
 const PART_LEN: usize = 12;
 /// Bytes of an entry of an access control list, without its scheme and its id.
 const ENTRY_LEN: usize = 12;
-/// Bytes of paths, data and access control lists after which a slice of a comparison ends early.
-const SLICE_BYTES: usize = 256 << 10;
+/// Bytes of paths, data and access control lists after which a slice of a comparison or of a decision ends early.
+pub(crate) const SLICE_BYTES: usize = 256 << 10;
 
 /// The tree of a backup, and the part of it to restore.
 pub struct Backup {
@@ -166,7 +166,7 @@ impl Comparison {
                 };
                 // Znodes that both have were compared already.
                 if side == Side::Tree || present.is_none() {
-                    bytes += data_len(&znode) + acl_len(&znode);
+                    bytes += content_len(&znode);
                     self.look_at(backup, path, present.as_ref());
                 }
             }
@@ -199,6 +199,11 @@ impl Comparison {
         }
         self.found.insert(path.into());
     }
+}
+
+/// Bytes of the znode's data and access control list in a transaction, at least.
+pub(crate) fn content_len(znode: &Znode<'_>) -> usize {
+    data_len(znode) + acl_len(znode)
 }
 
 fn data_len(znode: &Znode<'_>) -> usize {

@@ -260,10 +260,19 @@ fn decide(parts: &Parts, wish: &Wish, loaded: Loaded) -> Result<Done, Refusal> {
         return Err(Refusal(StatusCode::INSUFFICIENT_STORAGE, text));
     }
     let (now, counters) = (parts.clock.now(), comparison.low_counters().clone());
-    let restored = parts.driver.with_node(|node, _| {
-        let (tree, _long) = parts.tree.read_long();
-        node.restore(now, &tree, &backup, comparison, wish.only_asks)
-    })?;
+    let restored = match wish.only_asks {
+        true => {
+            let dry_run = parts.driver.look_at_node(|node| node.begin_dry_run(now))?;
+            dry_run.run(&backup, comparison, || parts.tree.read())?
+        }
+        false => {
+            info!("restoring {}; other writes wait meanwhile", wish.top);
+            parts.driver.with_node(|node, _| {
+                let (tree, _long) = parts.tree.read_long();
+                node.restore(now, &tree, &backup, comparison, false)
+            })?
+        }
+    };
     Ok(Done {
         restored,
         counters,

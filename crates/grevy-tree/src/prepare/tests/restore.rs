@@ -5,6 +5,7 @@ use super::*;
 use crate::loader::Loader;
 use crate::prepare::Changes;
 use crate::restore::{Backup, Comparison};
+use core::cell::{Ref, RefCell};
 use proptest::prelude::*;
 
 /// Copies a tree by way of a snapshot.
@@ -17,22 +18,44 @@ fn copy(tree: &mut Tree) -> Tree {
     loader.finish().unwrap()
 }
 
+/// The context of a restore.
+fn context(config: &PrepareConfig, zxid: Zxid, time: i64) -> Context<'_> {
+    Context {
+        config,
+        session: SessionId::NONE,
+        cxid: Xid(0),
+        zxid,
+        time,
+        ids: &[],
+        session_state: Ok(()),
+        ephemeral_state: Ok(()),
+        reconfigure: None,
+    }
+}
+
+/// Rehearses a restore, and calls `between` before each look at the tree. Returns the transaction as text.
+fn rehearse(
+    leader: &RefCell<Leader>,
+    backup: &Backup,
+    mut between: impl FnMut(&mut Leader),
+) -> (String, Changes) {
+    let mut comparison = leader.borrow_mut().pending.compare();
+    while comparison.advance(&leader.borrow().tree, backup, 3) {}
+    let config = leader.borrow().config.clone();
+    let context = context(&config, leader.borrow().zxid.next(), TIME);
+    let (prepared, changes) = comparison.rehearse(backup, &context, || {
+        between(&mut leader.borrow_mut());
+        Ref::map(leader.borrow(), |leader| &leader.tree)
+    });
+    (describe(&prepared.txn), changes)
+}
+
 impl Leader {
     /// Proposes the restore of a backup, and returns the transaction as text.
     fn restore(&mut self, backup: &Backup, mut comparison: Comparison) -> (String, Changes) {
         while comparison.advance(&self.tree, backup, 3) {}
         self.zxid = self.zxid.next();
-        let context = Context {
-            config: &self.config,
-            session: SessionId::NONE,
-            cxid: Xid(0),
-            zxid: self.zxid,
-            time: self.time,
-            ids: &[],
-            session_state: Ok(()),
-            ephemeral_state: Ok(()),
-            reconfigure: None,
-        };
+        let context = context(&self.config, self.zxid, self.time);
         let (tree, pending) = (&self.tree, &mut self.pending);
         let restored = pending.restore(tree, backup, comparison, &context, |_, _| true);
         let (prepared, changes) = restored.unwrap();
@@ -136,6 +159,45 @@ fn large_znodes_are_compared_a_few_at_a_time() {
     let mut comparison = leader.pending.compare();
     let advance = || comparison.advance(&leader.tree, &backup, 1000);
     assert!(core::iter::repeat_with(advance).take(10).all(|more| more));
+}
+
+#[test]
+fn a_rehearsal_gives_the_tree_back_after_a_few_znodes_or_a_few_large_ones() {
+    for (count, len, least_looks) in [(640, 1, 40), (20, 200_000, 10)] {
+        let mut leader = Leader::new();
+        let data = "x".repeat(len);
+        (0..count).for_each(|n| leader.run(&format!("create /n{n} data={data}")));
+        let backup = Backup::new(copy(&mut leader.tree), "/").unwrap();
+        (0..count).for_each(|n| leader.run(&format!("delete /n{n}")));
+        let mut looks = 0;
+        let (_, changes) = rehearse(&RefCell::new(leader), &backup, |_| looks += 1);
+        assert_eq!(changes.created.count, count);
+        assert!(looks >= least_looks, "{looks} looks at {count} znodes");
+    }
+}
+
+#[test]
+fn a_wide_and_deep_tree_comes_back_with_its_counters() {
+    let mut leader = Leader::new();
+    let parents = (0..40).map(|n| format!("/p{n}"));
+    let family = |parent| [format!("{parent}/a"), format!("{parent}/a/b"), parent];
+    let mut paths: Vec<_> = parents.flat_map(family).collect();
+    paths.sort();
+    for path in &paths {
+        leader.run(&format!("create {path}; create {path}/x; delete {path}/x"));
+    }
+    let backup = Backup::new(copy(&mut leader.tree), "/").unwrap();
+    for path in paths.iter().rev() {
+        leader.run(&format!("delete {path}"));
+    }
+    for path in &paths {
+        leader.run(&format!("create /junk{}", &path[1..]));
+    }
+    let comparison = leader.pending.compare();
+    let (_, changes) = leader.restore(&backup, comparison);
+    assert_eq!((changes.created.count, changes.deleted.count), (120, 120));
+    leader.apply_all();
+    judge(&leader.tree, backup.tree()).unwrap();
 }
 
 #[test]
@@ -253,19 +315,8 @@ fn a_later_comparison_ends_the_earlier() {
     let backup = Backup::new(copy(&mut leader.tree), "/").unwrap();
     let earlier = leader.pending.compare();
     let later = leader.pending.compare();
-    let context = |config| Context {
-        config,
-        session: SessionId::NONE,
-        cxid: Xid(0),
-        zxid: Zxid(0x1_0000_0001),
-        time: TIME,
-        ids: &[],
-        session_state: Ok(()),
-        ephemeral_state: Ok(()),
-        reconfigure: None,
-    };
     for (comparison, expected) in [(earlier, false), (later, true)] {
-        let context = context(&leader.config);
+        let context = context(&leader.config, Zxid(0x1_0000_0001), TIME);
         let restored =
             leader
                 .pending
@@ -336,6 +387,24 @@ fn judge(tree: &Tree, backup: &Tree) -> Result<(), TestCaseError> {
     Ok(())
 }
 
+/// Makes a backup of everything between two series of requests, which are all applied.
+fn changed_since_backup(
+    before: &[(String, usize)],
+    since: &[(String, usize)],
+) -> (RefCell<Leader>, Backup) {
+    let mut leader = Leader::new();
+    let run = |leader: &mut Leader, steps: &[(String, usize)]| {
+        for (request, _) in steps {
+            leader.propose(request);
+        }
+        leader.apply_all();
+    };
+    run(&mut leader, before);
+    let backup = Backup::new(copy(&mut leader.tree), "/").unwrap();
+    run(&mut leader, since);
+    (RefCell::new(leader), backup)
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
@@ -373,5 +442,33 @@ proptest! {
         judge(&leader.tree, backup.tree())?;
         let comparison = leader.pending.compare();
         prop_assert_eq!(leader.restore(&backup, comparison).0, "[]");
+    }
+
+    #[test]
+    fn a_rehearsal_tells_what_the_restore_does(before in steps(), since in steps()) {
+        let (leader, backup) = changed_since_backup(&before, &since);
+        let rehearsed = rehearse(&leader, &backup, |_| {});
+        let mut leader = leader.into_inner();
+        let comparison = leader.pending.compare();
+        prop_assert_eq!(rehearsed, leader.restore(&backup, comparison));
+    }
+
+    #[test]
+    fn writes_during_a_rehearsal_are_decided_as_without_it(
+        before in steps(),
+        since in steps(),
+        meanwhile in steps(),
+    ) {
+        let (leader, backup) = changed_since_backup(&before, &since);
+        let mut twin = changed_since_backup(&before, &since).0.into_inner();
+        let mut groups = meanwhile.chunks(20);
+        rehearse(&leader, &backup, |leader| {
+            for (request, _) in groups.next().unwrap_or_default() {
+                assert_eq!(leader.propose(request), twin.propose(request));
+            }
+            leader.apply_all();
+            twin.apply_all();
+        });
+        prop_assert_eq!(leader.borrow().tree.digest(), twin.tree.digest());
     }
 }
