@@ -1,12 +1,13 @@
 //! Common part of queues: elements are persistent sequential znodes, which are taken in the order
 //! of their names.
 
-use crate::listing::Listing;
+use crate::listing::{Listed, Listing};
 use crate::parents::{child, ensure_as};
 use crate::patience::{look, names_below, patient};
 use grevy_client::{Client, CreateOptions, Error, ErrorCode, Stat};
+use std::collections::HashSet;
 
-/// Number of listed elements that others may have taken before a consumer asks for a new list.
+/// Number of listed elements that others may have taken before a consumer looks at several together.
 const MISSES: usize = 4;
 
 /// A queue whose elements' names start with `prefix`.
@@ -18,8 +19,9 @@ pub(crate) struct Line {
     /// The kind of the queue's own znode. [`Line::take`] needs a persistent one. A container's numbers begin anew, so a
     /// consumer could read one element and then delete a later one of the same name.
     pub parent: fn() -> CreateOptions,
-    /// The rest of the last list; `None` if a new element may pass the others.
-    pub listing: Option<Listing>,
+    /// Whether a new element may pass the others.
+    pub has_priorities: bool,
+    pub listing: Listing,
 }
 
 impl Line {
@@ -100,15 +102,14 @@ impl Line {
         names: Vec<String>,
         queue: &Stat,
     ) -> Result<Option<Vec<u8>>, Error> {
-        let mut names = self.in_order(names).into_iter();
-        while let Some(name) = names.next() {
-            if let Some(data) = self.read(&name).await?
-                && self.delete(&name).await?
-            {
-                if let Some(listing) = &self.listing {
-                    listing.replace(names, queue);
-                }
-                return Ok(Some(data));
+        for name in self.remember(names, queue) {
+            let taken = match self.read(&name).await? {
+                Some(data) => self.delete(&name).await?.then_some(data),
+                None => None,
+            };
+            self.listing.pass(&Listed::new(name, queue));
+            if taken.is_some() {
+                return Ok(taken);
             }
         }
         Ok(None)
@@ -116,25 +117,50 @@ impl Line {
 
     /// Takes the next element of the last list. `None`: a new list is needed.
     async fn take_listed(&self) -> Result<Option<Vec<u8>>, Error> {
-        let Some(listing) = &self.listing else {
+        if !self.catch_up().await {
             return Ok(None);
-        };
-        for _ in 0..MISSES {
-            let Some(listed) = listing.first() else {
-                break;
-            };
-            let taken = match self.read_with_stat(&listed.name).await? {
-                Some((data, stat)) if listed.is(&stat) => {
-                    self.delete(&listed.name).await?.then_some(data)
+        }
+        loop {
+            for _ in 0..MISSES {
+                let Some(listed) = self.listing.first() else {
+                    return Ok(None);
+                };
+                let taken = match self.read_with_stat(&listed.name).await? {
+                    Some((data, stat)) if listed.is(&stat) => {
+                        self.delete(&listed.name).await?.then_some(data)
+                    }
+                    _ => None,
+                };
+                self.listing.pass(&listed);
+                if taken.is_some() {
+                    return Ok(taken);
                 }
-                _ => None,
-            };
-            listing.pass(&listed);
-            if taken.is_some() {
-                return Ok(taken);
+            }
+            if self.first_present(&HashSet::new()).await.is_none() {
+                return Ok(None);
             }
         }
-        Ok(None)
+    }
+
+    /// Keeps a new list for later takes, and returns its elements in their order.
+    pub fn remember(&self, names: Vec<String>, queue: &Stat) -> Vec<String> {
+        let names = self.in_order(names);
+        self.listing.replace(&names, queue);
+        names
+    }
+
+    /// Makes sure that no earlier put has passed the listed elements unnoticed. `false`: a new list is needed.
+    pub async fn catch_up(&self) -> bool {
+        let (client, path) = (&self.client, &self.path);
+        !self.has_priorities || self.listing.catch_up(client, path).await.is_some()
+    }
+
+    /// Returns the first listed element that is still there and is not `skipped`. `None`: a new list is needed.
+    pub async fn first_present(&self, skipped: &HashSet<String>) -> Option<String> {
+        let first = self
+            .listing
+            .first_present(&self.client, &self.path, skipped);
+        Some(first.await?.name)
     }
 
     /// Deletes an element; returns whether this consumer took it. If the answer is lost and the
@@ -176,7 +202,7 @@ impl Line {
     }
 
     /// Returns the elements among these names, in their order.
-    pub fn in_order(&self, mut names: Vec<String>) -> Vec<String> {
+    fn in_order(&self, mut names: Vec<String>) -> Vec<String> {
         names.retain(|name| name.starts_with(self.prefix));
         names.sort();
         names

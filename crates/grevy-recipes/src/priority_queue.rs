@@ -7,10 +7,16 @@
 //!
 //! **Delivery** and **session loss** are those of a [`Queue`](crate::Queue).
 //!
-//! **Cost.** One write to put; a list, a read and a write to take, because a new element may pass the others.
-//! The lists grow with the queue, so it should hold some thousands of elements at most. Each put wakes everybody who waits.
+//! **Cost.** That of a [`Queue`](crate::Queue), and one more read to take, which tells how many elements were put since
+//! the last take. Each of those costs a read for each priority that the handle has seen. A consumer asks for a new list
+//! instead in these cases:
+//!
+//! - The list is cheaper than those reads, because the queue is short or there are many puts or priorities.
+//! - A new element has a priority that the handle has not seen.
+//! - Another consumer has removed a new element already. With several consumers, an urgent put may thus cost each a list.
 
 use crate::line::Line;
+use crate::listing::Listing;
 use grevy_client::{Client, CreateOptions, Error};
 
 /// A queue from which the most urgent element is taken first. It works together with kazoo's
@@ -59,6 +65,11 @@ impl Priority {
     pub(crate) fn entry(self) -> String {
         format!("entry-{:03}-", self.0)
     }
+
+    /// Returns the priority in an element's name, if it has one.
+    pub(crate) fn of(name: &str) -> Option<Self> {
+        Self::new(name.strip_prefix("entry-")?.get(..3)?.parse().ok()?)
+    }
 }
 
 impl PriorityQueue {
@@ -69,7 +80,8 @@ impl PriorityQueue {
             path: path.to_owned(),
             prefix: "entry-",
             parent: CreateOptions::persistent,
-            listing: None,
+            has_priorities: true,
+            listing: Listing::default(),
         })
     }
 

@@ -27,9 +27,10 @@
 //! **Session loss.** Elements stay. If the answer to a put is lost, the error says so
 //! (`OutcomeUnknown`): the element may be in the queue or not, and is not put again.
 //!
-//! **Cost.** One write to put; a read and a write to take. A handle and its clones remember their last list. They ask for
-//! a new one when that is used up, or when others have taken its next four elements. The lists grow with the queue, so
-//! with many consumers it should hold some thousands of elements at most. Each put wakes everybody who waits.
+//! **Cost.** One write to put; a read and a write to take. A handle and its clones remember their last list, so keep the
+//! handle between takes. Each listed element that others have taken costs a read. If there are many, a new list replaces
+//! those reads. A list has all names, so the queue should hold some tens of thousands of elements at most.
+//! Each put wakes everybody who waits.
 
 use crate::line::Line;
 use crate::listing::Listing;
@@ -60,7 +61,8 @@ impl Queue {
             path: path.to_owned(),
             prefix: "qn-",
             parent: CreateOptions::persistent,
-            listing: Some(Listing::default()),
+            has_priorities: false,
+            listing: Listing::default(),
         })
     }
 

@@ -18,12 +18,13 @@
 //! **Session loss.** Elements stay, and come back. If the answer to a put is lost, the error says
 //! so (`OutcomeUnknown`): the element may be in the queue or not, and is not put again.
 //!
-//! **Cost.** One write to put; two lists, four reads, a sync and two writes to take an element and
-//! be done with it. The lists grow with the queue, so it should hold some thousands of elements at
-//! most.
+//! **Cost.** One write to put; a list of `taken`, about seven reads, a sync and two writes to take an element and be done
+//! with it. That list has only the elements that somebody works on. The list of the entries is remembered and renewed as
+//! in a [`PriorityQueue`](crate::PriorityQueue).
 
 use crate::hold::{Hold, PAUSE};
 use crate::line::Line;
+use crate::listing::Listing;
 use crate::parents::{child, ensure};
 use crate::patience::{look, patient};
 use crate::priority_queue::Priority;
@@ -84,7 +85,8 @@ impl WorkQueue {
                 path: child(path, "entries"),
                 prefix: "entry-",
                 parent: CreateOptions::container,
-                listing: None,
+                has_priorities: true,
+                listing: Listing::default(),
             },
             taken: child(path, "taken"),
             turn: Arc::default(),
@@ -121,10 +123,13 @@ impl WorkQueue {
     /// ```
     pub async fn take(&self) -> Result<Job, Error> {
         loop {
-            let (taken, given_back) = self.list(&self.taken).await?;
+            let (taken, _, given_back) = self.list(&self.taken).await?;
             let taken: HashSet<_> = taken.into_iter().collect();
-            let (entries, put) = self.list(&self.entries.path).await?;
-            for name in self.entries.in_order(entries) {
+            if let Some(job) = self.take_listed(taken.clone()).await? {
+                return Ok(job);
+            }
+            let (entries, stat, put) = self.list(&self.entries.path).await?;
+            for name in self.entries.remember(entries, &stat) {
                 if !taken.contains(&name)
                     && let Some(job) = self.try_take(name).await?
                 {
@@ -148,11 +153,27 @@ impl WorkQueue {
         self.entries.count().await
     }
 
-    async fn list(&self, path: &str) -> Result<(Vec<String>, OneshotWatch), Error> {
+    /// Takes the first element of the last list that nobody has. `None`: a new list is needed.
+    ///
+    /// Taken elements stay in the listing, because they may come back.
+    async fn take_listed(&self, mut taken: HashSet<String>) -> Result<Option<Job>, Error> {
+        if !self.entries.catch_up().await {
+            return Ok(None);
+        }
+        while let Some(name) = self.entries.first_present(&taken).await {
+            if let Some(job) = self.try_take(name.clone()).await? {
+                return Ok(Some(job));
+            }
+            taken.insert(name);
+        }
+        Ok(None)
+    }
+
+    async fn list(&self, path: &str) -> Result<(Vec<String>, Stat, OneshotWatch), Error> {
         let client = &self.entries.client;
         loop {
             match patient(client, || client.get_children_and_watch(path)).await {
-                Ok((names, _, watch)) => return Ok((names, watch)),
+                Ok(listed) => return Ok(listed),
                 Err(error) if error.is(ErrorCode::NoNode) => ensure(client, path).await?,
                 Err(error) => return Err(error),
             }

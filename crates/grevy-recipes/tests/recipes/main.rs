@@ -4,6 +4,7 @@ mod barriers;
 mod caches;
 mod elections;
 mod locks;
+mod long_queues;
 mod members;
 mod queues;
 mod sessions;
