@@ -200,13 +200,14 @@ impl WorkQueue {
     async fn own(&self, name: &str) -> Result<Option<Job>, Error> {
         let client = &self.entries.client;
         let path = child(&self.taken, name);
-        let hold = match Hold::create_at(client, &path, b"").await {
-            Ok(hold) => hold,
-            // `NoNode` means that the servers have just removed the empty parent.
-            Err(error) if error.is(ErrorCode::NodeExists) || error.is(ErrorCode::NoNode) => {
-                return Ok(None);
+        let hold = loop {
+            match Hold::create_at(client, &path, b"").await {
+                Ok(hold) => break hold,
+                Err(error) if error.is(ErrorCode::NodeExists) => return Ok(None),
+                // The servers have just removed the empty parent.
+                Err(error) if error.is(ErrorCode::NoNode) => ensure(client, &self.taken).await?,
+                Err(error) => return Err(error),
             }
-            Err(error) => return Err(error),
         };
         let data = self.entries.read(name).await?;
         Ok(data.map(|data| Job {
@@ -266,5 +267,22 @@ impl Deref for Job {
 
     fn deref(&self) -> &Hold {
         &self.hold
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_element_is_taken_although_the_servers_have_just_removed_the_empty_container() {
+        grevy_testing::run(async |client| {
+            let queue = WorkQueue::new(&client, "/jobs");
+            queue.put(b"first", Priority::NORMAL).await?;
+            assert_eq!(client.exists("/jobs/taken").await?, None);
+            let job = queue.own("entry-100-0000000000").await?;
+            assert_eq!(job.expect("nobody has it").data(), b"first");
+            Ok(())
+        });
     }
 }
