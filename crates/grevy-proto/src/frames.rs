@@ -5,6 +5,8 @@ use core::fmt;
 
 /// Largest amount of consumed input to keep before the rest is moved to the front, in bytes.
 const SLACK: usize = 64 << 10;
+/// Largest buffer to keep once all input is consumed, in bytes.
+const KEPT: usize = 16 << 20;
 
 /// The error for a frame with a negative length or one above the limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,6 +74,9 @@ impl Frames {
         };
         let frame = frame.to_vec();
         self.start += 4 + len;
+        if self.is_empty() {
+            self.clear();
+        }
         Ok(Some(frame))
     }
 
@@ -80,9 +85,10 @@ impl Frames {
         self.start == self.buffer.len()
     }
 
-    /// Discards everything, after the connection was closed.
+    /// Discards everything, for example after the connection was closed.
     pub fn clear(&mut self) {
         self.buffer.clear();
+        self.buffer.shrink_to(KEPT);
         self.start = 0;
     }
 }
@@ -107,6 +113,15 @@ mod tests {
             }
             assert_eq!(seen, [vec![7], vec![], vec![8, 9]]);
         }
+    }
+
+    #[test]
+    fn the_memory_for_a_very_long_frame_is_not_kept() {
+        let mut frames = Frames::default();
+        frames.push(&(2 * KEPT as u32).to_be_bytes());
+        frames.push(&vec![0; 2 * KEPT]);
+        assert!(frames.next(usize::MAX).expect("a good length").is_some());
+        assert!(frames.buffer.capacity() <= KEPT);
     }
 
     #[test]

@@ -20,12 +20,12 @@ pub struct Options {
     pub first_pause: Duration,
     /// The longest pause between rounds.
     pub longest_pause: Duration,
-    /// The longest frame to accept from a server, in bytes.
+    /// The longest frame to accept from a server, in bytes. Memory is taken only for the bytes that arrive.
     pub max_frame: usize,
 }
 
 impl Options {
-    /// Default settings: 30 s of session timeout, pauses of 100 ms to 10 s, frames of 64 MiB. The
+    /// Default settings: 30 s of session timeout, pauses of 100 ms to 10 s, frames of 1 GiB. The
     /// timeout is in the middle of what a server with ZooKeeper's defaults grants.
     pub fn new(servers: Vec<HostPort>) -> Self {
         Self {
@@ -35,7 +35,7 @@ impl Options {
             resume: None,
             first_pause: Duration::from_millis(100),
             longest_pause: Duration::from_secs(10),
-            max_frame: 64 << 20,
+            max_frame: 1 << 30,
         }
     }
 }

@@ -10,6 +10,9 @@ use grevy_proto::event::EventType;
 use grevy_proto::reply::ReplyHeader;
 use grevy_proto::{Decode, DecodeError, ErrorCode, OpCode, Reader, Xid, Zxid};
 
+/// The longest frame before the session is served, in bytes. The first bytes of other protocols read as greater lengths.
+const LONGEST_OPENING: usize = 64 << 20;
+
 impl<T> Session<T> {
     /// Handles bytes from the connection, which may be split anywhere.
     pub fn handle_received(&mut self, bytes: &[u8], now: Time) {
@@ -18,7 +21,11 @@ impl<T> Session<T> {
             serving.last_heard = now;
         }
         loop {
-            let result = match (&self.phase, self.input.next(self.options.max_frame)) {
+            let longest = match self.phase {
+                Phase::Opening { .. } => self.options.max_frame.min(LONGEST_OPENING),
+                _ => self.options.max_frame,
+            };
+            let result = match (&self.phase, self.input.next(longest)) {
                 (Phase::Opening { .. }, Ok(Some(frame))) => self.prepare(&frame, now),
                 (Phase::Serving(_), Ok(Some(frame))) => self.message(&frame, now),
                 (Phase::Opening { .. } | Phase::Serving(_), Err(error)) => Err(error.to_string()),

@@ -475,6 +475,21 @@ fn a_connection_ends_when_the_server_breaks_the_protocol() {
 }
 
 #[test]
+fn a_list_of_millions_of_names_is_received() {
+    let mut driver = Driver::connected();
+    driver.request(OpCode::GetChildren2, 1);
+    driver.sent();
+    let (xid, zxid, len) = (Xid(1), Zxid(1), 70 << 20);
+    let mut bytes = Vec::new();
+    encode_reply(ReplyHeader { xid, zxid, err: 0 }, &mut bytes, |out| {
+        out.extend_from_slice(&vec![0; len]);
+    });
+    driver.receive(&bytes);
+    let actions = driver.actions();
+    assert!(matches!(&actions[..], [Action::Reply(1, Ok(record))] if record.len() == len));
+}
+
+#[test]
 fn a_refused_identity_ends_the_session() {
     let mut driver = Driver::connected();
     driver
