@@ -13,6 +13,10 @@ use grevy_tree::LongData;
 const LONG_TAIL: usize = 64 << 10;
 /// Long data are not copied behind so many bytes. Only answers that had no room get there, and a thousand may follow.
 const MOST_BEFORE_COPY: usize = 2 << 20;
+/// A longer tail is [cut](OutputBuffer::cut_tail) into pieces.
+const LONGEST_UNCUT: usize = 4 << 20;
+/// Bytes of each such piece.
+const CUT: usize = 1 << 20;
 
 /// The output of a connection, in pieces. Most often, there is just one piece: the *tail*, to which all is appended.
 /// Events that many connections share are pieces of their own, and end the tail before them. The same holds for long data of znodes.
@@ -224,6 +228,27 @@ impl OutputBuffer {
         })));
     }
 
+    /// Cuts a very long tail into pieces, each of which is freed once it is sent. Takes as long as a copy.
+    ///
+    /// The sending thread would otherwise move the rest of the tail, and free it, in single long steps.
+    pub fn cut_tail(&mut self) {
+        if self.tail.len() <= LONGEST_UNCUT {
+            return;
+        }
+        let mut rest = core::mem::take(&mut self.tail);
+        // Cutting from the end frees the tail's memory on the way.
+        let starts = (0..rest.len()).step_by(CUT).rev();
+        let cut_off = |start| {
+            let piece = rest[start..].to_vec();
+            rest.truncate(start);
+            rest.shrink_to_fit();
+            Piece::Own(piece)
+        };
+        let pieces: Vec<_> = starts.map(cut_off).collect();
+        let earlier = self.earlier.get_or_insert_default();
+        pieces.into_iter().rev().for_each(|it| earlier.push(it));
+    }
+
     /// The last piece.
     #[inline]
     pub fn tail(&mut self) -> &mut Vec<u8> {
@@ -395,5 +420,20 @@ mod tests {
         let mut buffer = OutputBuffer::default();
         buffer.share(Pool::default().share(&[0; 1 << 16]));
         assert!(buffer.memory() < 200);
+    }
+
+    #[test]
+    fn a_very_long_tail_is_cut_and_frees_its_memory_while_it_is_sent() {
+        let bytes: Vec<_> = (0..5 * CUT + 7).map(|at| (at % 251) as u8).collect();
+        let mut buffer = OutputBuffer::default();
+        buffer.tail().extend(&bytes[..LONGEST_UNCUT]);
+        buffer.cut_tail();
+        assert!(buffer.only_tail().is_some());
+        buffer.tail().extend(&bytes[LONGEST_UNCUT..]);
+        buffer.cut_tail();
+        buffer.tail().extend(b"next");
+        assert_eq!(buffer.drop_pieces(2 * CUT + 1), 2 * CUT);
+        assert!(buffer.memory() < 3 * CUT + 1000);
+        assert!(*buffer.joined() == [&bytes[2 * CUT..], b"next"].concat());
     }
 }

@@ -247,10 +247,14 @@ impl Wire {
         intake.weigh(self.conn.weight_under_way(), self.conn.bytes_under_way())
     }
 
-    /// Sends as much as a socket without TLS takes.
+    /// Sends as much as a socket without TLS takes, up to about [`SENT_AT_ONCE`].
     #[inline]
     fn send_plain(&mut self, socket: &TcpStream) -> io::Result<Sent> {
+        let for_later = self.unsent().saturating_sub(SENT_AT_ONCE);
         while self.unsent() > 0 {
+            if self.unsent() <= for_later {
+                return Ok(Sent::Some);
+            }
             match self.write_to(socket) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(_) => {}
@@ -273,6 +277,13 @@ impl Wire {
         Ok(written)
     }
 
+    /// Cuts a very long answer into pieces, so that the worker need not copy it.
+    fn cut_long_answer(&mut self) {
+        let buffer = self.conn.buffer();
+        buffer.cut_tail();
+        self.sent -= buffer.drop_pieces(self.sent);
+    }
+
     /// Moves the unsent output to a buffer of its own size, if the present one is far too large for it.
     fn drop_sent(&mut self) {
         let buffer = self.conn.buffer();
@@ -291,11 +302,14 @@ impl Wire {
     }
 }
 
+/// Bytes after which an attempt to send ends. The socket of a fast reader may never become full.
+const SENT_AT_ONCE: usize = 2 << 20;
+
 /// The result of an attempt to send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Sent {
     All,
-    /// The socket takes no more for now.
+    /// The socket takes no more for now, or has had its share.
     Some,
 }
 

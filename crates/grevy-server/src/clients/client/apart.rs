@@ -6,6 +6,7 @@ use super::frames::{Most, PREFIX};
 use super::serve::State;
 use super::{Client, Sent, Serve};
 use crate::clients::word::Word;
+use grevy_node::connection::OutputBuffer;
 use grevy_node::dialect::SpokenDialect;
 use grevy_node::{CloseReason, Connection, Time, View, effort};
 use grevy_proto::dialect::alone;
@@ -13,7 +14,7 @@ use grevy_proto::request::RequestHeader;
 use grevy_proto::{Decode as _, OpCode, Reader, SessionId};
 use grevy_tree::Tree;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::Context;
 
 /// A request of many parts takes long from this length on, in bytes.
 const LONG: usize = effort::LONG;
@@ -178,17 +179,14 @@ impl Serve {
     /// meets an error again when it gets them back: one of the requests may be the last one.
     /// Returns the reason if the connection is closing, and has sent its last output.
     pub(super) fn send_away(&self, cx: &mut Context<'_>) -> Option<CloseReason> {
-        loop {
-            // The other thread sends what it adds.
-            let mut wire = self.client.wire_soon()?;
-            if self.client.send(&mut wire).ok()? == Sent::All {
-                return wire.conn.closing().cloned();
-            }
-            drop(wire);
-            if !matches!(self.client.socket.poll_write_ready(cx), Poll::Ready(Ok(()))) {
-                return None;
-            }
+        // The other thread sends what it adds.
+        let mut wire = self.client.wire_soon()?;
+        if self.client.send(&mut wire).ok()? == Sent::All {
+            return wire.conn.closing().cloned();
         }
+        drop(wire);
+        let _ = self.wake_for_sending(cx);
+        None
     }
 }
 
@@ -197,8 +195,10 @@ impl Client {
     pub(in crate::clients) fn answer_word(&self, word: Word) {
         let is_over = self.wire().is_over;
         if !is_over && let Some(words) = self.shared.words.upgrade() {
-            let answer = words.answer(word, self.peer);
-            *self.wire().conn.output() = answer.into_bytes();
+            let mut answer = OutputBuffer::default();
+            *answer.tail() = words.answer(word, self.peer).into_bytes();
+            answer.cut_tail();
+            *self.wire().conn.buffer() = answer;
         }
         self.resume();
     }
@@ -219,6 +219,7 @@ impl Client {
         let is_over = {
             let mut wire = self.wire();
             wire.is_away = false;
+            wire.cut_long_answer();
             // The client is not to blame for the wait.
             wire.held.progress(self.shared.clock.time());
             wire.is_incomplete = !bytes.is_empty();

@@ -3,7 +3,7 @@
 
 use super::handshake::Step;
 use super::serve::State;
-use super::{Client, Sent, Serve, pieces};
+use super::{Client, SENT_AT_ONCE, Sent, Serve, pieces};
 use crate::certificates;
 use crate::clients::shared::Shared;
 use crate::records;
@@ -149,6 +149,7 @@ impl Session {
         output: &mut OutputBuffer,
         sent: &mut usize,
     ) -> io::Result<Sent> {
+        let for_later = output.len().saturating_sub(*sent + SENT_AT_ONCE);
         loop {
             match records::send(&mut self.connection, socket) {
                 Ok(()) => {}
@@ -158,6 +159,9 @@ impl Session {
             // Without a finished handshake, there is nobody to answer.
             if self.connection.is_handshaking() || *sent >= output.len() {
                 return Ok(Sent::All);
+            }
+            if output.len() - *sent <= for_later {
+                return Ok(Sent::Some);
             }
             self.encrypted = pieces::write(output, sent, |it| {
                 self.connection.writer().write_vectored(it)
