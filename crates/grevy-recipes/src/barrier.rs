@@ -3,7 +3,7 @@
 //!
 //! 1. The barrier stands while its znode exists. To raise the barrier, create the znode; to lift
 //!    it, delete the znode.
-//! 2. To wait, watch the znode until it is gone.
+//! 2. To wait, watch the znode until it is gone, or until a later znode has replaced it.
 //!
 //! **Session loss.** The znode is persistent, so the barrier outlives the session that raised it.
 //! Waiting fails when the session ends.
@@ -120,7 +120,7 @@ impl Barrier {
         }
     }
 
-    /// Waits until the barrier does not stand.
+    /// Waits until the barrier does not stand. A lift ends the wait even if somebody raises the barrier again at once.
     ///
     /// # Errors
     ///
@@ -141,11 +141,17 @@ impl Barrier {
     /// # });
     /// ```
     pub async fn wait(&self) -> Result<(), Error> {
+        let mut raised = None;
         loop {
             // `exists` would leave a watch if the barrier does not stand.
             let read = || self.client.get_data_and_watch(&self.path);
             match patient(&self.client, read).await {
-                Ok((_, _, watch)) => drop(watch.changed().await?),
+                Ok((_, stat, watch)) => {
+                    if *raised.get_or_insert(stat.czxid) != stat.czxid {
+                        return Ok(());
+                    }
+                    watch.changed().await?;
+                }
                 Err(error) if error.is(ErrorCode::NoNode) => return Ok(()),
                 Err(error) => return Err(error),
             }

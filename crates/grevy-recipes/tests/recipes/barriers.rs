@@ -1,9 +1,12 @@
 //! Barriers of both kinds.
 
+use crate::steps::step;
 use crate::victim::{Fate, Victim};
 use grevy_client::OpCode;
 use grevy_recipes::{Barrier, DoubleBarrier};
 use grevy_testing::{Relay, TestServer};
+use std::pin::pin;
+use std::task::Poll;
 
 #[tokio::test]
 async fn a_barrier_stands_until_it_is_lifted() {
@@ -21,6 +24,26 @@ async fn a_barrier_stands_until_it_is_lifted() {
     assert!(other.lift().await.unwrap());
     assert!(!other.lift().await.unwrap());
     waiting.await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn a_lift_ends_the_wait_although_the_barrier_is_raised_again_at_once() {
+    let server = TestServer::new("barrier-again");
+    let client = server.client().await;
+    let barrier = Barrier::new(&client, "/barrier");
+    barrier.raise().await.unwrap();
+    let mut waiting = pin!(barrier.wait());
+    assert!(step(&client, waiting.as_mut()).await.is_pending());
+    // New data is no lift.
+    client.set_data("/barrier", b"new", None).await.unwrap();
+    for _ in 0..2 {
+        assert!(step(&client, waiting.as_mut()).await.is_pending());
+    }
+    barrier.lift().await.unwrap();
+    barrier.raise().await.unwrap();
+    assert!(step(&client, waiting.as_mut()).await.is_pending());
+    let waited = step(&client, waiting).await;
+    assert!(matches!(waited, Poll::Ready(Ok(()))), "{waited:?}");
 }
 
 #[tokio::test]

@@ -8,5 +8,6 @@ mod long_queues;
 mod members;
 mod queues;
 mod sessions;
+mod steps;
 mod values;
 mod victim;
