@@ -21,8 +21,8 @@ use crate::contest::Contest;
 use crate::hold::Hold;
 use crate::lock::Lock;
 use crate::parents::{child, name};
-use crate::patience::patient;
-use grevy_client::{Client, Error};
+use crate::patience::{names_below, patient};
+use grevy_client::{Client, Error, ErrorCode};
 
 /// A semaphore: a limited number of leases are held at a time. It works together with Curator's
 /// `InterProcessSemaphoreV2` at the same path.
@@ -84,7 +84,7 @@ impl Semaphore {
         self
     }
 
-    /// Waits for a lease. Dropping the future leaves the queue.
+    /// Waits for a lease. Dropping the future leaves the queue. A waiter whose znodes are deleted queues up again.
     ///
     /// # Errors
     ///
@@ -105,12 +105,16 @@ impl Semaphore {
     /// # });
     /// ```
     pub async fn acquire(&self) -> Result<Hold, Error> {
-        let turn = self.lock.acquire().await?;
-        let lease = self.lease().await?;
-        // The lease is held, even if the answer to this release is lost. The release then goes on
-        // in the background.
-        drop(turn.release().await);
-        Ok(lease)
+        loop {
+            let turn = self.lock.acquire().await?;
+            let lease = self.lease().await?;
+            // The lease is held, even if the answer to this release is lost. The release then goes on
+            // in the background.
+            drop(turn.release().await);
+            if let Some(lease) = lease {
+                return Ok(lease);
+            }
+        }
     }
 
     /// Takes a lease if one is free and nobody waits for one. Returns `None` also if somebody is
@@ -137,7 +141,7 @@ impl Semaphore {
         };
         let lease = self.leases.enter("lease-", &self.data).await?;
         let client = &self.leases.client;
-        let (names, _) = patient(client, || client.get_children(lease.parent())).await?;
+        let names = names_below(client, lease.parent()).await?;
         let is_there = names.iter().any(|other| other == name(lease.path()));
         let lease = match is_there && names.len() <= self.limit {
             true => Some(lease),
@@ -172,21 +176,24 @@ impl Semaphore {
         Ok(leases.iter().map(|lease| path(&lease.name)).collect())
     }
 
-    async fn lease(&self) -> Result<Hold, Error> {
-        'enter: loop {
-            let lease = self.leases.enter("lease-", &self.data).await?;
-            loop {
-                let client = &self.leases.client;
-                let list = || client.get_children_and_watch(lease.parent());
-                let (names, _, watch) = patient(client, list).await?;
-                if !names.iter().any(|other| other == name(lease.path())) {
-                    continue 'enter;
-                }
-                if names.len() <= self.limit {
-                    return Ok(lease);
-                }
-                watch.changed().await?;
+    /// Waits for a lease. `None`: somebody has deleted its znode, and maybe that of the lock, too.
+    async fn lease(&self) -> Result<Option<Hold>, Error> {
+        let lease = self.leases.enter("lease-", &self.data).await?;
+        let client = &self.leases.client;
+        loop {
+            let list = || client.get_children_and_watch(lease.parent());
+            let (names, _, watch) = match patient(client, list).await {
+                Ok(listed) => listed,
+                Err(error) if error.is(ErrorCode::NoNode) => return Ok(None),
+                Err(error) => return Err(error),
+            };
+            if !names.iter().any(|other| other == name(lease.path())) {
+                return Ok(None);
             }
+            if names.len() <= self.limit {
+                return Ok(Some(lease));
+            }
+            watch.changed().await?;
         }
     }
 }

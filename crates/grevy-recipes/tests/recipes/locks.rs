@@ -1,9 +1,11 @@
 //! Locks, read-write locks and semaphores.
 
+use crate::steps::step;
 use crate::victim::{Fate, Victim};
 use grevy_client::{Client, Connector, Error, SessionState, WatcherType, Zxid};
 use grevy_recipes::{Doubt, Hold, Layout, Lock, ReadWriteLock, ReentrantLock, Semaphore, revoke};
 use grevy_testing::{Network, Relay, TestServer, read_only_server};
+use std::pin::pin;
 use std::time::Duration;
 
 /// Waits until the lock has this number of contenders.
@@ -340,4 +342,41 @@ async fn a_tenure_that_keeps_its_server_waits_for_the_answer_to_its_first_questi
     assert_eq!(ending.doubt, Doubt::Disconnected);
     // One request sets a watch. A question consists of a sync and a read.
     assert!(client.metrics().requests - before <= 3);
+}
+
+/// Without the lock, two sessions could each wait for the lease of the other.
+#[tokio::test]
+async fn a_waiter_whose_semaphore_is_deleted_queues_up_again() {
+    let server = TestServer::new("semaphore-deleted");
+    let client = server.client().await;
+    let pool = Semaphore::new(&client, "/pool", 1);
+    let _held = pool.acquire().await.unwrap();
+    let mut waiting = pin!(pool.acquire());
+    while pool.leases().await.unwrap().len() < 2 {
+        assert!(step(&client, waiting.as_mut()).await.is_pending());
+    }
+    assert!(step(&client, waiting.as_mut()).await.is_pending());
+    client.delete_subtree("/pool").await.unwrap();
+    let lock = Lock::new(&client, "/pool/locks");
+    let earlier = lock.acquire().await.unwrap();
+    while lock.contenders().await.unwrap().len() < 2 {
+        let waited = step(&client, waiting.as_mut()).await;
+        assert!(waited.is_pending(), "{waited:?}");
+    }
+    earlier.release().await.unwrap();
+    let lease = waiting.await.unwrap();
+    assert_eq!(pool.leases().await.unwrap(), [lease.path()]);
+}
+
+#[tokio::test]
+async fn an_attempt_whose_leases_are_deleted_gets_no_lease_and_no_error() {
+    let server = TestServer::new("semaphore-try-deleted");
+    let client = server.client().await;
+    let pool = Semaphore::new(&client, "/pool", 1);
+    let mut attempt = pin!(pool.try_acquire());
+    while pool.leases().await.unwrap().is_empty() {
+        assert!(step(&client, attempt.as_mut()).await.is_pending());
+    }
+    client.delete_subtree("/pool/leases").await.unwrap();
+    assert!(attempt.await.unwrap().is_none());
 }
