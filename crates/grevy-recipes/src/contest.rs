@@ -4,7 +4,7 @@
 use crate::hold::Hold;
 use crate::parents::{child, name};
 use crate::patience::{names_below, until_changed};
-use crate::sequence::{Contender, contenders};
+use crate::sequence::{Contender, Layout, contenders};
 use grevy_client::{Client, CreateOptions, Error};
 
 /// One queue of contenders.
@@ -14,6 +14,7 @@ pub(crate) struct Contest {
     pub path: String,
     /// Markers, one of which comes before the number in each contender's name.
     pub markers: &'static [&'static str],
+    pub layout: Layout,
 }
 
 /// State of a contender.
@@ -30,7 +31,7 @@ impl Contest {
     /// Queues up as a new contender.
     pub async fn enter(&self, name: &str, data: &[u8]) -> Result<Hold, Error> {
         let options = CreateOptions::ephemeral().sequential();
-        Hold::create(&self.client, &self.path, name, data, &options).await
+        Hold::create(&self.client, &self.path, self.layout, name, data, &options).await
     }
 
     /// Returns the state of a contender. `blocks` gets the contenders before it, in their order,

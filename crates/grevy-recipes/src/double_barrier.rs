@@ -33,6 +33,7 @@
 use crate::hold::Hold;
 use crate::parents::{child, name};
 use crate::patience::{names_below, patient, until_changed};
+use crate::sequence::Layout;
 use grevy_client::{Client, CreateOptions, Error, ErrorCode, EventType, Transaction, Zxid};
 
 const READY: &str = "ready";
@@ -40,6 +41,9 @@ const READY: &str = "ready";
 /// A barrier at which a number of members start together and finish together. It works together
 /// with Curator's `DistributedDoubleBarrier` and kazoo's `DoubleBarrier` at the same path, with the
 /// same number.
+///
+/// A missing znode at the path is created as a container, so that a path for each round leaves nothing behind. If kazoo takes
+/// part, create it as a persistent znode beforehand. A handle of kazoo no longer waits once the servers have removed it.
 ///
 /// ```
 /// # grevy_testing::run(async |client| {
@@ -104,7 +108,8 @@ impl DoubleBarrier {
     /// ```
     pub async fn enter(&self) -> Result<Inside, Error> {
         let options = CreateOptions::ephemeral();
-        let hold = Hold::create(&self.client, &self.path, "member", b"", &options).await?;
+        let (client, path) = (&self.client, &self.path);
+        let hold = Hold::create(client, path, Layout::Curator, "member", b"", &options).await?;
         let ready = child(&self.path, READY);
         loop {
             let watch = || self.client.exists_and_watch(&ready);

@@ -1,7 +1,8 @@
 //! Something that this session holds as long as an ephemeral znode exists.
 
-use crate::parents::{child, ensure, parent};
+use crate::parents::{child, ensure, ensure_persistent, parent};
 use crate::patience::{endless, patient};
+use crate::sequence::Layout;
 use grevy_client::{
     Client, CreateOptions, Created, Error, ErrorCode, EventType, OneshotWatch, SessionState, Stat,
     Zxid,
@@ -63,10 +64,11 @@ pub enum Doubt {
 
 impl Hold {
     /// Creates an ephemeral znode `name` below `parent`, with further `options`. A missing parent
-    /// is created. A lost answer never leaves a second znode behind.
+    /// is created, of the kind that `layout` needs. A lost answer never leaves a second znode behind.
     pub(crate) async fn create(
         client: &Client,
         parent: &str,
+        layout: Layout,
         name: &str,
         data: &[u8],
         options: &CreateOptions,
@@ -77,7 +79,10 @@ impl Hold {
             match client.create_protected(&path, data, options, &policy).await {
                 Ok(created) => return Ok(Self::new(client, created, false)),
                 // The servers may also have just removed the container.
-                Err(error) if error.is(ErrorCode::NoNode) => ensure(client, parent).await?,
+                Err(error) if error.is(ErrorCode::NoNode) => match layout {
+                    Layout::Curator => ensure(client, parent).await?,
+                    Layout::Kazoo => ensure_persistent(client, parent).await?,
+                },
                 Err(error) => return Err(error),
             }
         }

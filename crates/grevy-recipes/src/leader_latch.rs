@@ -14,6 +14,7 @@
 use crate::contest::Contest;
 use crate::hold::Hold;
 use crate::lock::last;
+use crate::sequence::Layout;
 use grevy_client::{Client, Error};
 
 /// A candidate for a leadership that one session keeps as long as it likes. It works together with
@@ -49,6 +50,7 @@ impl LeaderLatch {
             client: client.clone(),
             path: path.to_owned(),
             markers: &["-latch-"],
+            layout: Layout::Curator,
         };
         Self {
             contest,

@@ -18,7 +18,7 @@ use crate::contest::Contest;
 use crate::hold::REVOKE;
 use crate::parents::child;
 use crate::patience::patient;
-use crate::sequence::contenders;
+use crate::sequence::{Layout, contenders};
 use grevy_client::{Client, Error, ErrorCode, OneshotWatch, Zxid};
 
 /// Reports who leads, without being a candidate. The leader is that of a
@@ -67,6 +67,7 @@ impl LeaderObserver {
             client: client.clone(),
             path: path.to_owned(),
             markers: &["-latch-", "-lock-", "__lock__"],
+            layout: Layout::Curator,
         };
         Self {
             contest,

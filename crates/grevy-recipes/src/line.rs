@@ -2,7 +2,7 @@
 //! of their names.
 
 use crate::listing::{Listed, Listing};
-use crate::parents::{child, ensure_as};
+use crate::parents::{child, ensure_persistent};
 use crate::patience::{look, names_below, patient};
 use grevy_client::{Client, CreateOptions, Error, ErrorCode, Stat};
 use std::collections::HashSet;
@@ -11,14 +11,14 @@ use std::collections::HashSet;
 const MISSES: usize = 4;
 
 /// A queue whose elements' names start with `prefix`.
+///
+/// Its own znode is persistent. A container's numbers begin anew, so a consumer could read one element and then delete a
+/// later one of the same name.
 #[derive(Debug, Clone)]
 pub(crate) struct Line {
     pub client: Client,
     pub path: String,
     pub prefix: &'static str,
-    /// The kind of the queue's own znode. [`Line::take`] needs a persistent one. A container's numbers begin anew, so a
-    /// consumer could read one element and then delete a later one of the same name.
-    pub parent: fn() -> CreateOptions,
     /// Whether a new element may pass the others.
     pub has_priorities: bool,
     pub listing: Listing,
@@ -35,7 +35,7 @@ impl Line {
             match patient(&self.client, create).await {
                 Ok(_) => return Ok(()),
                 Err(error) if error.is(ErrorCode::NoNode) => {
-                    ensure_as(&self.client, &self.path, &(self.parent)()).await?;
+                    ensure_persistent(&self.client, &self.path).await?;
                 }
                 Err(error) => return Err(error),
             }

@@ -42,7 +42,6 @@ const MARKERS: &[&str] = &["-lock-", "__lock__"];
 #[derive(Debug, Clone)]
 pub struct Lock {
     contest: Contest,
-    layout: Layout,
     data: Vec<u8>,
 }
 
@@ -53,10 +52,10 @@ impl Lock {
             client: client.clone(),
             path: path.to_owned(),
             markers: MARKERS,
+            layout: Layout::default(),
         };
         Self {
             contest,
-            layout: Layout::default(),
             data: Vec::new(),
         }
     }
@@ -74,7 +73,7 @@ impl Lock {
     /// # });
     /// ```
     pub fn with_layout(mut self, layout: Layout) -> Self {
-        self.layout = layout;
+        self.contest.layout = layout;
         self
     }
 
@@ -165,7 +164,7 @@ impl Lock {
     }
 
     fn name(&self) -> &'static str {
-        match self.layout {
+        match self.contest.layout {
             Layout::Curator => "lock-",
             Layout::Kazoo => "__lock__",
         }

@@ -10,12 +10,13 @@ pub(crate) async fn ensure(client: &Client, path: &str) -> Result<(), Error> {
     ensure_as(client, path, &CreateOptions::container()).await
 }
 
+/// Works like [`ensure`], but the znode itself is persistent.
+pub(crate) async fn ensure_persistent(client: &Client, path: &str) -> Result<(), Error> {
+    ensure_as(client, path, &CreateOptions::persistent()).await
+}
+
 /// Works like [`ensure`], with these options for the znode itself.
-pub(crate) async fn ensure_as(
-    client: &Client,
-    path: &str,
-    own: &CreateOptions,
-) -> Result<(), Error> {
+async fn ensure_as(client: &Client, path: &str, own: &CreateOptions) -> Result<(), Error> {
     let mut missing = vec![path];
     while let Some(path) = missing.last() {
         let options = match missing.len() {

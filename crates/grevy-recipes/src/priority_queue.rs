@@ -17,7 +17,7 @@
 
 use crate::line::Line;
 use crate::listing::Listing;
-use grevy_client::{Client, CreateOptions, Error};
+use grevy_client::{Client, Error};
 
 /// A queue from which the most urgent element is taken first. It works together with kazoo's
 /// `Queue` at the same path.
@@ -79,7 +79,6 @@ impl PriorityQueue {
             client: client.clone(),
             path: path.to_owned(),
             prefix: "entry-",
-            parent: CreateOptions::persistent,
             has_priorities: true,
             listing: Listing::default(),
         })

@@ -34,7 +34,7 @@
 
 use crate::line::Line;
 use crate::listing::Listing;
-use grevy_client::{Client, CreateOptions, Error};
+use grevy_client::{Client, Error};
 
 /// A queue: first in, first out, with each element delivered at most once. It works together with
 /// ZooKeeper's `DistributedQueue` and Curator's `SimpleDistributedQueue` at the same path.
@@ -60,7 +60,6 @@ impl Queue {
             client: client.clone(),
             path: path.to_owned(),
             prefix: "qn-",
-            parent: CreateOptions::persistent,
             has_priorities: false,
             listing: Listing::default(),
         })

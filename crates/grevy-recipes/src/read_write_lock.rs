@@ -44,7 +44,6 @@ const WRITERS: &[&str] = &["__WRIT__", "__lock__"];
 #[derive(Debug, Clone)]
 pub struct ReadWriteLock {
     contest: Contest,
-    layout: Layout,
 }
 
 impl ReadWriteLock {
@@ -54,11 +53,9 @@ impl ReadWriteLock {
             client: client.clone(),
             path: path.to_owned(),
             markers: MARKERS,
-        };
-        Self {
-            contest,
             layout: Layout::default(),
-        }
+        };
+        Self { contest }
     }
 
     /// Chooses the names of this lock's znodes, for use together with other clients.
@@ -73,7 +70,7 @@ impl ReadWriteLock {
     /// # });
     /// ```
     pub fn with_layout(mut self, layout: Layout) -> Self {
-        self.layout = layout;
+        self.contest.layout = layout;
         self
     }
 
@@ -166,14 +163,14 @@ impl ReadWriteLock {
     }
 
     fn reader(&self) -> &'static str {
-        match self.layout {
+        match self.contest.layout {
             Layout::Curator => "__READ__",
             Layout::Kazoo => "__rlock__",
         }
     }
 
     fn writer(&self) -> &'static str {
-        match self.layout {
+        match self.contest.layout {
             Layout::Curator => "__WRIT__",
             Layout::Kazoo => "__lock__",
         }

@@ -22,6 +22,7 @@ use crate::hold::Hold;
 use crate::lock::Lock;
 use crate::parents::{child, name};
 use crate::patience::{names_below, patient};
+use crate::sequence::Layout;
 use grevy_client::{Client, Error, ErrorCode};
 
 /// A semaphore: a limited number of leases are held at a time. It works together with Curator's
@@ -58,6 +59,7 @@ impl Semaphore {
             client: client.clone(),
             path: child(path, "leases"),
             markers: &["-lease-"],
+            layout: Layout::Curator,
         };
         Self {
             lock: Lock::new(client, &child(path, "locks")),

@@ -10,6 +10,9 @@
 /// | Curator | only its own |
 /// | kazoo | its own; with `Lock(…, extra_lock_patterns=["-lock-"])`, also Curator's |
 ///
+/// The layout also decides how a missing znode at the lock's path is created. A handle of kazoo fails once the servers have
+/// removed that znode. If kazoo takes part in Curator's layout, create it as a persistent znode beforehand.
+///
 /// ```
 /// # grevy_testing::run(async |client| {
 /// use grevy_recipes::{Layout, Lock};
@@ -25,10 +28,10 @@
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Layout {
-    /// Names as in Curator's recipes: `_c_<uuid>-lock-0000000001`.
+    /// Names as in Curator's recipes: `_c_<uuid>-lock-0000000001`. The lock's znode is a container.
     #[default]
     Curator,
-    /// Names that kazoo's recipes look for: `_c_<uuid>-__lock__0000000001`.
+    /// Names that kazoo's recipes look for: `_c_<uuid>-__lock__0000000001`. The lock's znode is persistent.
     Kazoo,
 }
 

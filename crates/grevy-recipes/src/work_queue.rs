@@ -15,6 +15,9 @@
 //! with a [`Lock`](crate::Lock), a consumer that was paused may not know yet that it has lost the
 //! element.
 //!
+//! **The queue's znodes** `entries` and `taken` stay when the queue is empty. A handle of kazoo creates them only once, and
+//! fails if they are gone later. Earlier versions of this crate made containers; delete those before kazoo takes part.
+//!
 //! **Session loss.** Elements stay, and come back. If the answer to a put is lost, the error says
 //! so (`OutcomeUnknown`): the element may be in the queue or not, and is not put again.
 //!
@@ -25,12 +28,10 @@
 use crate::hold::{Hold, PAUSE};
 use crate::line::Line;
 use crate::listing::Listing;
-use crate::parents::{child, ensure};
+use crate::parents::{child, ensure_persistent};
 use crate::patience::{look, patient};
 use crate::priority_queue::Priority;
-use grevy_client::{
-    Client, CreateOptions, Error, ErrorCode, OneshotWatch, OpCode, Operation, Stat, Transaction,
-};
+use grevy_client::{Client, Error, ErrorCode, OneshotWatch, OpCode, Operation, Stat, Transaction};
 use std::collections::HashSet;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -84,7 +85,6 @@ impl WorkQueue {
                 client: client.clone(),
                 path: child(path, "entries"),
                 prefix: "entry-",
-                parent: CreateOptions::container,
                 has_priorities: true,
                 listing: Listing::default(),
             },
@@ -174,7 +174,9 @@ impl WorkQueue {
         loop {
             match patient(client, || client.get_children_and_watch(path)).await {
                 Ok(listed) => return Ok(listed),
-                Err(error) if error.is(ErrorCode::NoNode) => ensure(client, path).await?,
+                Err(error) if error.is(ErrorCode::NoNode) => {
+                    ensure_persistent(client, path).await?
+                }
                 Err(error) => return Err(error),
             }
         }
@@ -204,8 +206,10 @@ impl WorkQueue {
             match Hold::create_at(client, &path, b"").await {
                 Ok(hold) => break hold,
                 Err(error) if error.is(ErrorCode::NodeExists) => return Ok(None),
-                // The servers have just removed the empty parent.
-                Err(error) if error.is(ErrorCode::NoNode) => ensure(client, &self.taken).await?,
+                // The empty parent was deleted, or was a container.
+                Err(error) if error.is(ErrorCode::NoNode) => {
+                    ensure_persistent(client, &self.taken).await?
+                }
                 Err(error) => return Err(error),
             }
         };
@@ -275,7 +279,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_element_is_taken_although_the_servers_have_just_removed_the_empty_container() {
+    fn an_element_is_taken_although_the_parent_of_taken_elements_is_gone() {
         grevy_testing::run(async |client| {
             let queue = WorkQueue::new(&client, "/jobs");
             queue.put(b"first", Priority::NORMAL).await?;

@@ -6,6 +6,7 @@ mod elections;
 mod locks;
 mod long_queues;
 mod members;
+mod parents;
 mod queues;
 mod sessions;
 mod steps;
