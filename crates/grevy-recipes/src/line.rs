@@ -1,7 +1,7 @@
 //! Common part of queues: elements are persistent sequential znodes, which are taken in the order
 //! of their names.
 
-use crate::listing::{Listed, Listing};
+use crate::listing::Listing;
 use crate::parents::{child, ensure_persistent};
 use crate::patience::{look, names_below, patient};
 use grevy_client::{Client, CreateOptions, Error, ErrorCode, Stat};
@@ -44,7 +44,9 @@ impl Line {
 
     /// Takes the first element; waits if there is none.
     pub async fn take(&self) -> Result<Vec<u8>, Error> {
-        if let Some(data) = self.take_listed().await? {
+        if self.catch_up().await
+            && let Some(data) = self.take_listed().await?
+        {
             return Ok(data);
         }
         loop {
@@ -61,22 +63,30 @@ impl Line {
                 }
                 Err(error) => return Err(error),
             };
-            if let Some(data) = self.take_first_of(names, &stat).await? {
+            self.remember(names, &stat);
+            if let Some(data) = self.take_listed().await? {
                 return Ok(data);
             }
+            // The list was empty, or the watch has fired because listed elements are gone.
             watch.changed().await?;
         }
     }
 
     /// Takes the first element, if there is one.
     pub async fn try_take(&self) -> Result<Option<Vec<u8>>, Error> {
-        if let Some(data) = self.take_listed().await? {
-            return Ok(Some(data));
-        }
-        match patient(&self.client, || self.client.get_children(&self.path)).await {
-            Ok((names, stat)) => self.take_first_of(names, &stat).await,
-            Err(error) if error.is(ErrorCode::NoNode) => Ok(None),
-            Err(error) => Err(error),
+        let mut is_listed = self.catch_up().await;
+        loop {
+            if is_listed && let Some(data) = self.take_listed().await? {
+                return Ok(Some(data));
+            }
+            is_listed = match patient(&self.client, || self.client.get_children(&self.path)).await {
+                Ok((names, stat)) => self.remember(names, &stat),
+                Err(error) if error.is(ErrorCode::NoNode) => false,
+                Err(error) => return Err(error),
+            };
+            if !is_listed {
+                return Ok(None);
+            }
         }
     }
 
@@ -96,30 +106,8 @@ impl Line {
         Ok(self.in_order(names).len())
     }
 
-    /// Takes the first element of a new list, and remembers the later ones. `queue`: the metadata that came with the list.
-    async fn take_first_of(
-        &self,
-        names: Vec<String>,
-        queue: &Stat,
-    ) -> Result<Option<Vec<u8>>, Error> {
-        for name in self.remember(names, queue) {
-            let taken = match self.read(&name).await? {
-                Some(data) => self.delete(&name).await?.then_some(data),
-                None => None,
-            };
-            self.listing.pass(&Listed::new(name, queue));
-            if taken.is_some() {
-                return Ok(taken);
-            }
-        }
-        Ok(None)
-    }
-
     /// Takes the next element of the last list. `None`: a new list is needed.
     async fn take_listed(&self) -> Result<Option<Vec<u8>>, Error> {
-        if !self.catch_up().await {
-            return Ok(None);
-        }
         loop {
             for _ in 0..MISSES {
                 let Some(listed) = self.listing.first() else {
@@ -136,17 +124,17 @@ impl Line {
                     return Ok(taken);
                 }
             }
-            if self.first_present(&HashSet::new()).await.is_none() {
+            if self.first_present(&HashSet::new()).await?.is_none() {
                 return Ok(None);
             }
         }
     }
 
-    /// Keeps a new list for later takes, and returns its elements in their order.
-    pub fn remember(&self, names: Vec<String>, queue: &Stat) -> Vec<String> {
+    /// Keeps a new list for this take and later ones; returns whether it has elements.
+    pub fn remember(&self, names: Vec<String>, queue: &Stat) -> bool {
         let names = self.in_order(names);
         self.listing.replace(&names, queue);
-        names
+        !names.is_empty()
     }
 
     /// Makes sure that no earlier put has passed the listed elements unnoticed. `false`: a new list is needed.
@@ -156,11 +144,9 @@ impl Line {
     }
 
     /// Returns the first listed element that is still there and is not `skipped`. `None`: a new list is needed.
-    pub async fn first_present(&self, skipped: &HashSet<String>) -> Option<String> {
-        let first = self
-            .listing
-            .first_present(&self.client, &self.path, skipped);
-        Some(first.await?.name)
+    pub async fn first_present(&self, skipped: &HashSet<String>) -> Result<Option<String>, Error> {
+        let (client, path) = (&self.client, &self.path);
+        patient(client, || self.listing.first_present(client, path, skipped)).await
     }
 
     /// Deletes an element; returns whether this consumer took it. If the answer is lost and the

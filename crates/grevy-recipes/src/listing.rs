@@ -8,7 +8,7 @@
 
 use crate::parents::child;
 use crate::priority_queue::Priority;
-use grevy_client::{Client, Stat, Zxid};
+use grevy_client::{Client, Error, Stat, Zxid};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,8 +19,6 @@ const NAMES_PER_LOOK: usize = 32;
 const FEWEST_LOOKS: usize = 2;
 
 /// The rest of the last list. Clones share the names.
-///
-/// A failed request only means that a new list is needed. The request for that list is repeated, or reports the error.
 #[derive(Clone, Default)]
 pub(crate) struct Listing(Arc<Mutex<Rest>>);
 
@@ -41,12 +39,6 @@ pub(crate) struct Listed {
 }
 
 impl Listed {
-    /// `queue`: the metadata that came with the list.
-    pub fn new(name: String, queue: &Stat) -> Self {
-        let as_of = queue.pzxid;
-        Self { name, as_of }
-    }
-
     /// Whether the znode with this name is still the listed one. Names come again if the queue's znode is made anew.
     pub fn is(&self, znode: &Stat) -> bool {
         znode.czxid <= self.as_of
@@ -82,32 +74,34 @@ impl Listing {
     /// Returns the first element that is still there and is not `skipped`. `None`: a new list is needed.
     ///
     /// Looks at twice as many elements in each round trip, so that it overtakes other consumers.
+    /// Gives up only if no name is left to look at, or if listed elements are gone.
     pub async fn first_present(
         &self,
         client: &Client,
         path: &str,
         skipped: &HashSet<String>,
-    ) -> Option<Listed> {
+    ) -> Result<Option<String>, Error> {
         let mut count = FEWEST_LOOKS;
         while count <= self.rest().most_looks() {
             let front = self.front(count, skipped);
             let look = |listed: &Listed| client.exists(&child(path, &listed.name));
             let looks: Vec<_> = front.iter().map(look).collect();
             for (listed, look) in front.into_iter().zip(looks) {
-                match look.await.ok()? {
-                    Some(znode) if listed.is(&znode) => return Some(listed),
+                match look.await? {
+                    Some(znode) if listed.is(&znode) => return Ok(Some(listed.name)),
                     _ => self.pass(&listed),
                 }
             }
             count *= 2;
         }
-        None
+        Ok(None)
     }
 
     /// Adds the elements that were put into a queue with priorities before this call. `None`: a new list is needed.
     ///
     /// The queue's metadata tells the numbers of the new elements. Each number is tried with each known priority.
     /// That is a guess, which counts only if it finds as many new znodes as were created.
+    /// A failed request only means that a new list is needed. The request for that list is repeated, or reports the error.
     pub async fn catch_up(&self, client: &Client, path: &str) -> Option<()> {
         self.first()?;
         let now = client.exists(path).await.ok()??;

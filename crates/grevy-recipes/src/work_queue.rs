@@ -125,17 +125,17 @@ impl WorkQueue {
         loop {
             let (taken, _, given_back) = self.list(&self.taken).await?;
             let taken: HashSet<_> = taken.into_iter().collect();
-            if let Some(job) = self.take_listed(taken.clone()).await? {
+            if self.entries.catch_up().await
+                && let Some(job) = self.take_listed(taken.clone()).await?
+            {
                 return Ok(job);
             }
             let (entries, stat, put) = self.list(&self.entries.path).await?;
-            for name in self.entries.remember(entries, &stat) {
-                if !taken.contains(&name)
-                    && let Some(job) = self.try_take(name).await?
-                {
-                    return Ok(job);
-                }
+            self.entries.remember(entries, &stat);
+            if let Some(job) = self.take_listed(taken).await? {
+                return Ok(job);
             }
+            // All listed elements are taken, or a watch has fired because some are gone.
             tokio::select! {
                 biased;
                 event = given_back.changed() => drop(event?),
@@ -157,10 +157,7 @@ impl WorkQueue {
     ///
     /// Taken elements stay in the listing, because they may come back.
     async fn take_listed(&self, mut taken: HashSet<String>) -> Result<Option<Job>, Error> {
-        if !self.entries.catch_up().await {
-            return Ok(None);
-        }
-        while let Some(name) = self.entries.first_present(&taken).await {
+        while let Some(name) = self.entries.first_present(&taken).await? {
             if let Some(job) = self.try_take(name.clone()).await? {
                 return Ok(Some(job));
             }
@@ -277,6 +274,10 @@ impl Deref for Job {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use grevy_client::WatcherType;
+    use grevy_testing::TestServer;
+    use std::pin::pin;
+    use std::task::{Context, Waker};
 
     #[test]
     fn an_element_is_taken_although_the_parent_of_taken_elements_is_gone() {
@@ -288,5 +289,32 @@ mod tests {
             assert_eq!(job.expect("nobody has it").data(), b"first");
             Ok(())
         });
+    }
+
+    #[tokio::test]
+    async fn elements_that_others_finish_right_after_a_list_cost_no_writes() -> Result<(), Error> {
+        let server = TestServer::new("work-overtaken");
+        let client = server.client().await;
+        let queue = WorkQueue::new(&client, "/jobs");
+        let other = WorkQueue::new(&server.client().await, "/jobs");
+        for n in 0..100 {
+            other.put(&[n], Priority::NORMAL).await?;
+        }
+        let mut taking = pin!(queue.take());
+        // Goes on by one request at a time, up to the list of the entries.
+        let entries = &queue.entries.path;
+        while !client.check_watches(entries, WatcherType::Any).await? {
+            let mut context = Context::from_waker(Waker::noop());
+            assert!(taking.as_mut().poll(&mut context).is_pending());
+        }
+        for _ in 0..99 {
+            other.take().await?.done().await?;
+        }
+        let (_, before) = client.get_children(&queue.taken).await?;
+        let job = taking.await?;
+        assert_eq!(job.data(), [99]);
+        let (_, after) = client.get_children(&queue.taken).await?;
+        assert_eq!(after.cversion - before.cversion, 1);
+        Ok(())
     }
 }

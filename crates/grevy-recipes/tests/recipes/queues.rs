@@ -1,9 +1,12 @@
 //! Queues with and without priorities.
 
-use grevy_client::{CreateOptions, Error, OpCode, WatcherType};
+use crate::parents::{sweep, sweeping_server};
+use crate::steps::step;
+use grevy_client::{Error, OpCode, WatcherType};
 use grevy_recipes::{Priority, PriorityQueue, Queue, WorkQueue};
 use grevy_testing::{Network, Relay, TestServer};
 use std::collections::BTreeSet;
+use std::pin::pin;
 
 #[tokio::test]
 async fn elements_come_out_once_and_in_order() {
@@ -44,7 +47,7 @@ async fn elements_come_out_once_and_in_order() {
 /// A consumer that has read the earlier element would otherwise delete the later one, and deliver the earlier one again.
 #[tokio::test]
 async fn a_name_is_not_used_again_after_the_queue_was_empty() {
-    let server = TestServer::with_settings("names", "znode.container.checkIntervalMs=20\n");
+    let server = sweeping_server("names");
     let client = server.client().await;
     let queue = Queue::new(&client, "/queue");
     let mut names = BTreeSet::new();
@@ -52,13 +55,7 @@ async fn a_name_is_not_used_again_after_the_queue_was_empty() {
         queue.put(b"").await.unwrap();
         names.extend(client.get_children("/queue").await.unwrap().0);
         queue.take().await.unwrap();
-        // Waits until the server has looked for empty containers.
-        let container = CreateOptions::container();
-        client.create("/sign", b"", &container).await.unwrap();
-        client.create("/sign/a", b"", &container).await.unwrap();
-        let (_, removal) = client.exists_and_watch("/sign").await.unwrap();
-        client.delete("/sign/a", None).await.unwrap();
-        removal.changed().await.unwrap();
+        sweep(&client).await;
     }
     assert_eq!(names.len(), 2, "{names:?}");
 }
@@ -97,6 +94,33 @@ async fn elements_that_others_have_taken_cost_few_reads() {
     assert_eq!(queue.take().await.unwrap(), [99]);
     let requests = client.metrics().requests - before;
     assert!(requests < 10, "{requests} requests");
+}
+
+#[tokio::test]
+async fn elements_that_others_take_right_after_a_list_cost_few_reads() {
+    for waits in [true, false] {
+        let server = TestServer::new(&format!("queue-overtaken-{waits}"));
+        let client = server.client().await;
+        let queue = Queue::new(&client, "/queue");
+        let other = Queue::new(&server.client().await, "/queue");
+        for n in 0..100 {
+            other.put(&[n]).await.unwrap();
+        }
+        let mut taking = pin!(async {
+            match waits {
+                true => queue.take().await.map(Some),
+                false => queue.try_take().await,
+            }
+        });
+        assert!(step(&client, taking.as_mut()).await.is_pending());
+        for _ in 0..99 {
+            other.take().await.unwrap();
+        }
+        let before = client.metrics().requests;
+        assert_eq!(taking.await.unwrap(), Some(vec![99]));
+        let requests = client.metrics().requests - before;
+        assert!(requests < 12, "{requests} requests");
+    }
 }
 
 #[tokio::test]
@@ -259,7 +283,7 @@ async fn a_lost_answer_to_the_end_of_work_ends_no_later_job_of_the_same_name() {
     relay.mute_at(OpCode::Multi);
     let later = async {
         gone.changed().await.unwrap();
-        // Removes the empty container, as the servers do.
+        // Lets the numbers begin anew.
         other.delete("/jobs/entries", None).await.unwrap();
         let queue = WorkQueue::new(&other, "/jobs");
         queue.put(b"b", Priority::NORMAL).await.unwrap();
