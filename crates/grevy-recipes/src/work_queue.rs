@@ -23,7 +23,8 @@
 //!
 //! **Cost.** One write to put; a list of `taken`, about seven reads, a sync and two writes to take an element and be done
 //! with it. That list has only the elements that somebody works on. The list of the entries is remembered and renewed as
-//! in a [`PriorityQueue`](crate::PriorityQueue).
+//! in a [`PriorityQueue`](crate::PriorityQueue). Clones take turns to find their elements, and wait side by side.
+//! Each put, take and done wakes every idle consumer, which then lists the znodes again.
 
 use crate::hold::{Hold, PAUSE};
 use crate::line::Line;
@@ -60,8 +61,8 @@ use tokio::sync::{Mutex, oneshot};
 pub struct WorkQueue {
     entries: Line,
     taken: String,
-    /// Lock for taking elements, because one session must not create the same znode twice at the
-    /// same time.
+    /// Lock for attempts to take, from the list of `taken` on, so that clones choose different elements. One session must
+    /// not create the same znode twice at the same time.
     turn: Arc<Mutex<()>>,
 }
 
@@ -74,6 +75,16 @@ pub struct Job {
     data: Vec<u8>,
     entry: String,
     hold: Hold,
+}
+
+/// Result of an attempt to take an element.
+enum Attempt {
+    Taken(Job),
+    /// All listed elements are taken, or a watch has fired because some are gone.
+    Wait {
+        given_back: OneshotWatch,
+        put: OneshotWatch,
+    },
 }
 
 impl WorkQueue {
@@ -123,19 +134,10 @@ impl WorkQueue {
     /// ```
     pub async fn take(&self) -> Result<Job, Error> {
         loop {
-            let (taken, _, given_back) = self.list(&self.taken).await?;
-            let taken: HashSet<_> = taken.into_iter().collect();
-            if self.entries.catch_up().await
-                && let Some(job) = self.take_listed(taken.clone()).await?
-            {
-                return Ok(job);
-            }
-            let (entries, stat, put) = self.list(&self.entries.path).await?;
-            self.entries.remember(entries, &stat);
-            if let Some(job) = self.take_listed(taken).await? {
-                return Ok(job);
-            }
-            // All listed elements are taken, or a watch has fired because some are gone.
+            let (given_back, put) = match self.attempt_in_turn().await? {
+                Attempt::Taken(job) => return Ok(job),
+                Attempt::Wait { given_back, put } => (given_back, put),
+            };
             tokio::select! {
                 biased;
                 event = given_back.changed() => drop(event?),
@@ -153,12 +155,49 @@ impl WorkQueue {
         self.entries.count().await
     }
 
+    /// Makes an attempt after those of other clones. A separate task does so, which ends its turn even if the caller's
+    /// future rests or is dropped.
+    async fn attempt_in_turn(&self) -> Result<Attempt, Error> {
+        let (mut sender, receiver) = oneshot::channel();
+        let queue = self.clone();
+        self.entries.client.spawn(async move {
+            let turn = tokio::select! {
+                biased;
+                () = sender.closed() => return,
+                turn = queue.turn.lock() => turn,
+            };
+            // Gives a job that nobody waits for back before the next turn.
+            drop(sender.send(queue.attempt().await));
+            drop(turn);
+        });
+        // No answer means that the runtime is shutting down.
+        receiver.await.unwrap_or(Err(Error::Closed {
+            operation: Operation::new(OpCode::Create2, &self.taken),
+        }))
+    }
+
+    async fn attempt(&self) -> Result<Attempt, Error> {
+        let (taken, _, given_back) = self.list(&self.taken).await?;
+        let taken: HashSet<_> = taken.into_iter().collect();
+        if self.entries.catch_up().await
+            && let Some(job) = self.take_listed(taken.clone()).await?
+        {
+            return Ok(Attempt::Taken(job));
+        }
+        let (entries, stat, put) = self.list(&self.entries.path).await?;
+        self.entries.remember(entries, &stat);
+        Ok(match self.take_listed(taken).await? {
+            Some(job) => Attempt::Taken(job),
+            None => Attempt::Wait { given_back, put },
+        })
+    }
+
     /// Takes the first element of the last list that nobody has. `None`: a new list is needed.
     ///
     /// Taken elements stay in the listing, because they may come back.
     async fn take_listed(&self, mut taken: HashSet<String>) -> Result<Option<Job>, Error> {
         while let Some(name) = self.entries.first_present(&taken).await? {
-            if let Some(job) = self.try_take(name.clone()).await? {
+            if let Some(job) = self.own(&name).await? {
                 return Ok(Some(job));
             }
             taken.insert(name);
@@ -179,23 +218,7 @@ impl WorkQueue {
         }
     }
 
-    /// Takes an element, unless somebody has it or it is done. A separate task does so: the next
-    /// attempt begins only after this one has ended, even if nobody waits for it.
-    async fn try_take(&self, name: String) -> Result<Option<Job>, Error> {
-        let turn = self.turn.clone().lock_owned().await;
-        let (sender, receiver) = oneshot::channel();
-        let path = child(&self.taken, &name);
-        let queue = self.clone();
-        self.entries.client.spawn(async move {
-            drop(sender.send(queue.own(&name).await));
-            drop(turn);
-        });
-        // No answer means that the runtime is shutting down.
-        receiver.await.unwrap_or(Err(Error::Closed {
-            operation: Operation::new(OpCode::Create2, &path),
-        }))
-    }
-
+    /// Takes an element, unless somebody has it or it is done.
     async fn own(&self, name: &str) -> Result<Option<Job>, Error> {
         let client = &self.entries.client;
         let path = child(&self.taken, name);
@@ -300,7 +323,7 @@ mod tests {
         for n in 0..100 {
             other.put(&[n], Priority::NORMAL).await?;
         }
-        let mut taking = pin!(queue.take());
+        let mut taking = pin!(queue.attempt());
         // Goes on by one request at a time, up to the list of the entries.
         let entries = &queue.entries.path;
         while !client.check_watches(entries, WatcherType::Any).await? {
@@ -311,7 +334,13 @@ mod tests {
             other.take().await?.done().await?;
         }
         let (_, before) = client.get_children(&queue.taken).await?;
-        let job = taking.await?;
+        let job = match taking.await? {
+            Attempt::Taken(job) => job,
+            Attempt::Wait { put, .. } => {
+                put.changed().await?;
+                queue.take().await?
+            }
+        };
         assert_eq!(job.data(), [99]);
         let (_, after) = client.get_children(&queue.taken).await?;
         assert_eq!(after.cversion - before.cversion, 1);

@@ -1,5 +1,6 @@
 //! Long queues with priorities, whose consumers remember their last list.
 
+use crate::steps::step;
 use grevy_client::{Client, CreateOptions, Transaction};
 use grevy_recipes::{Priority, PriorityQueue, WorkQueue};
 use grevy_testing::TestServer;
@@ -8,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
 
 /// Number of elements in a long queue. One list of them has 24,000 bytes.
 const LONG: usize = 1000;
@@ -296,4 +298,51 @@ async fn jobs_that_come_back_pass_the_listed_ones_in_their_order() {
     for n in [5000, 1, 3, 5] {
         assert_eq!(consumer.take().await, n);
     }
+}
+
+#[tokio::test]
+async fn clones_that_take_jobs_at_once_need_few_requests_each() {
+    const CLONES: u64 = 64;
+    let scene = Scene::new(Kind::Work).await;
+    let queue = WorkQueue::new(&scene.client, "/queue");
+    let before = scene.client.metrics().requests;
+    let mut takes = JoinSet::new();
+    for _ in 0..CLONES {
+        let queue = queue.clone();
+        takes.spawn(async move { queue.take().await.unwrap() });
+    }
+    let jobs = takes.join_all().await;
+    let requests = (scene.client.metrics().requests - before) / CLONES;
+    assert!(requests < 12, "{requests} requests for each take");
+    let mut numbers: Vec<_> = jobs.iter().map(|job| number(job.data())).collect();
+    numbers.sort_unstable();
+    assert_eq!(numbers, Vec::from_iter(0..jobs.len()));
+}
+
+#[tokio::test]
+async fn a_take_that_is_dropped_at_any_point_leaves_its_job_to_the_next_one() {
+    let scene = Scene::new(Kind::Work).await;
+    let queue = WorkQueue::new(&scene.client, "/queue");
+    for steps in 0..12 {
+        let mut dropped = Box::pin(queue.take());
+        for _ in 0..steps {
+            if step(&scene.client, dropped.as_mut()).await.is_ready() {
+                break;
+            }
+        }
+        drop(dropped);
+        let job = queue.take().await.unwrap();
+        assert_eq!(number(job.data()), steps);
+        job.done().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_take_that_nobody_polls_does_not_stop_the_next_one() {
+    let scene = Scene::new(Kind::Work).await;
+    let queue = WorkQueue::new(&scene.client, "/queue");
+    let mut resting = Box::pin(queue.take());
+    assert!(step(&scene.client, resting.as_mut()).await.is_pending());
+    let next = queue.take().await.unwrap();
+    assert_ne!(resting.await.unwrap().data(), next.data());
 }
