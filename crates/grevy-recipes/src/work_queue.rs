@@ -116,6 +116,8 @@ impl WorkQueue {
     /// Takes the most urgent element that nobody works on; waits if there is none. Dropping the
     /// future leaves all elements in the queue.
     ///
+    /// An element that comes back to the queue during the call may be passed by it.
+    ///
     /// # Errors
     ///
     /// If the session ends; `NoAuth` and the like.
