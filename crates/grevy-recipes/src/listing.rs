@@ -50,7 +50,9 @@ impl Listing {
     pub fn replace(&self, names: &[String], queue: &Stat) {
         let mut rest = self.rest();
         if queue.pzxid >= rest.queue.pzxid {
-            let listed = |name: &String| (name.clone(), queue.pzxid);
+            // When ZooKeeper stops counting, a new child no longer changes `pzxid` either.
+            let as_of = creations(queue).map_or(Zxid(i64::MAX), |_| queue.pzxid);
+            let listed = |name: &String| (name.clone(), as_of);
             rest.names = names.iter().map(listed).collect();
             rest.queue = *queue;
             let priorities = names.iter().filter_map(|name| Priority::of(name));
@@ -219,6 +221,17 @@ mod tests {
     fn a_counter_that_stops_or_wraps_around_needs_a_list() {
         assert_eq!(guesses(i32::MAX, i32::MAX), None);
         assert_eq!(guesses(i32::MAX - 1, i32::MIN), None);
+    }
+
+    #[test]
+    fn an_element_after_the_counter_has_stopped_is_still_the_listed_one() {
+        let listing = Listing::default();
+        listing.replace(&["qn-2147483647".to_owned()], &queue(i32::MAX, 1));
+        let element = Stat {
+            czxid: Zxid(2),
+            ..Stat::default()
+        };
+        assert!(listing.first().unwrap().is(&element));
     }
 
     #[test]

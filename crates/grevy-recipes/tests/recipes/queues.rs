@@ -2,7 +2,7 @@
 
 use crate::parents::{sweep, sweeping_server};
 use crate::steps::step;
-use grevy_client::{Error, OpCode, WatcherType};
+use grevy_client::{Acl, Error, OpCode, WatcherType, perms};
 use grevy_recipes::{Priority, PriorityQueue, Queue, WorkQueue};
 use grevy_testing::{Network, Relay, TestServer};
 use std::collections::BTreeSet;
@@ -332,4 +332,18 @@ async fn a_dropped_job_is_the_next_one_to_take() {
     for _ in 0..3 {
         assert_eq!(queue.take().await.unwrap().data(), b"first");
     }
+}
+
+#[tokio::test]
+async fn a_job_that_may_not_be_read_gives_an_error_instead_of_a_wait() {
+    let server = TestServer::new("job-unreadable");
+    let client = server.client().await;
+    let queue = WorkQueue::new(&client, "/jobs");
+    queue.put(b"", Priority::NORMAL).await.unwrap();
+    let entry = "/jobs/entries/entry-100-0000000000";
+    let mut unreadable = Acl::READ;
+    unreadable.perms = perms::WRITE;
+    client.set_acl(entry, &[unreadable], None).await.unwrap();
+    let error = queue.take().await.unwrap_err();
+    assert!(error.is(grevy_client::ErrorCode::NoAuth), "{error}");
 }
