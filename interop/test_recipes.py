@@ -295,6 +295,29 @@ def test_work_queue_with_kazoo(server, root, look):
         assert queue.get(60) == b"three"
 
 
+def test_kazoo_handles_outlast_the_removal_of_empty_containers(server, root, look):
+    with participant(server, "rust-kazoo", root) as rust:
+        rust.ask("put-work", "/work", "one")
+        assert rust.ask("work", "/work") == "one"
+        rust.ask("release")
+        assert rust.ask("lock", "/lock") == "held"
+        lock, queue = look.Lock("/lock"), look.LockingQueue("/work")
+        assert not lock.acquire(blocking=False)
+        queue.put(b"two")
+        rust.ask("release")
+        assert queue.get(30) == b"two"
+        assert queue.consume()
+    # A lock with Curator's names leaves a container, whose removal is the sign.
+    with participant(server, "rust", root) as rust:
+        for _ in range(2):
+            assert rust.ask("lock", "/sign") == "held"
+            rust.ask("release")
+            wait_until(lambda: not look.exists("/sign"), "the server has removed the empty containers")
+    assert lock.acquire(timeout=30)
+    queue.put(b"three")
+    assert queue.get(30) == b"three"
+
+
 def test_counter_with_kazoo(server, root, look):
     with participant(server, "rust-kazoo", root) as rust:
         counter = look.Counter("/count")
