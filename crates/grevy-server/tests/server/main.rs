@@ -12,6 +12,7 @@ mod every_address;
 mod growth;
 mod limits;
 mod load;
+mod long_answers;
 mod long_requests;
 mod member;
 mod monitoring;
