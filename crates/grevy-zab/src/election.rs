@@ -39,6 +39,10 @@ use grevy_proto::{ServerId, Zxid};
 use vote::{Record, supporters};
 use withdrawal::Yield;
 
+/// The longest pause between the questions of a server without a vote. Nobody tells it of a new leader unasked, and
+/// that leader already counts down the sessions of its clients.
+const LONGEST_WITHOUT_VOTE: Duration = Duration::from_millis(500);
+
 /// Least time between two answers to a server. No server repeats itself as fast of its own accord.
 const ANSWER_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -290,10 +294,13 @@ impl Election {
             self.is_stalled = true;
             self.send_all();
             let is_connected = |peer: &Peer| peer.connected == Some(true);
+            self.interval = (self.interval * 2).min(self.config.max_interval);
             if !self.peers.values().any(is_connected) {
                 self.outputs.push_back(ElectionOutput::DialAll);
+            } else if !self.memberships.is_voter(self.candidate.id) {
+                let longest = LONGEST_WITHOUT_VOTE.max(self.config.min_interval);
+                self.interval = self.interval.min(longest);
             }
-            self.interval = (self.interval * 2).min(self.config.max_interval);
             self.resend_at = now + self.interval;
         }
         self.decide(now);
