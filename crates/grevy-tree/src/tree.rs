@@ -52,6 +52,9 @@ pub struct Tree {
     pub(crate) acls: AclTable,
     pub(crate) sessions: Sessions,
     ephemerals: BTreeMap<SessionId, Ephemerals>,
+    /// The number of all ephemeral znodes, and the length of their paths. Monitors ask for these often.
+    ephemerals_count: usize,
+    all_ephemeral_paths_len: usize,
     containers: BTreeSet<u32>,
     ttl_znodes: BTreeSet<u32>,
     pub(crate) quotas: Quotas,
@@ -122,6 +125,8 @@ impl Tree {
             acls: AclTable::new(config.hash_seed),
             sessions: Sessions::default(),
             ephemerals: BTreeMap::new(),
+            ephemerals_count: 0,
+            all_ephemeral_paths_len: 0,
             containers: BTreeSet::new(),
             ttl_znodes: BTreeSet::new(),
             quotas: Quotas::default(),
@@ -174,7 +179,12 @@ impl Tree {
 
     /// The number of ephemeral znodes.
     pub fn ephemerals_count(&self) -> usize {
-        self.ephemerals.values().map(|own| own.ids.len()).sum()
+        self.ephemerals_count
+    }
+
+    /// The total length of the paths of all ephemeral znodes, in UTF-16 units.
+    pub fn all_ephemeral_paths_len(&self) -> usize {
+        self.all_ephemeral_paths_len
     }
 
     /// The total length of all paths (in UTF-16 units) and data. The root counts twice: as empty
@@ -452,6 +462,8 @@ impl Tree {
             EphemeralType::Persistent => false,
             EphemeralType::Ephemeral(session) => {
                 let own = self.ephemerals.entry(session).or_default();
+                self.ephemerals_count += 1;
+                self.all_ephemeral_paths_len += path_len;
                 own.paths_len += path_len;
                 own.long_paths_len += long(path_len);
                 own.ids.insert(id)
@@ -491,8 +503,10 @@ impl Tree {
             EphemeralType::Persistent => {}
             EphemeralType::Ephemeral(session) => {
                 if let Some(own) = self.ephemerals.get_mut(&session) {
-                    own.ids.remove(&id);
+                    self.ephemerals_count -= usize::from(own.ids.remove(&id));
                     let path_len = size(path, None) as usize;
+                    self.all_ephemeral_paths_len =
+                        self.all_ephemeral_paths_len.saturating_sub(path_len);
                     own.paths_len = own.paths_len.saturating_sub(path_len);
                     own.long_paths_len = own.long_paths_len.saturating_sub(long(path_len));
                     if own.ids.is_empty() {

@@ -92,10 +92,8 @@ pub(crate) fn ephemerals_if_room(parts: &Parts) -> Result<Vec<(SessionId, Vec<St
 }
 
 fn check_room(tree: &Tree, room: u64) -> Result<(), TooLong> {
-    let paths = tree
-        .ephemeral_owners()
-        .map(|owner| tree.ephemeral_paths_len(owner) as u64);
-    let needed = COPIES * paths.sum::<u64>() + LISTED * tree.ephemerals_count() as u64;
+    let needed =
+        COPIES * tree.all_ephemeral_paths_len() as u64 + LISTED * tree.ephemerals_count() as u64;
     match needed > room {
         true => Err(TooLong(needed)),
         false => Ok(()),

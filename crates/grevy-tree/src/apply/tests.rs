@@ -256,6 +256,7 @@ fn closing_a_session_deletes_the_listed_znodes_first() {
         apply_all(&mut tree, &all);
         assert_eq!(tree.sessions().timeout(SessionId(5)), Some(30_000));
         assert_eq!(tree.ephemerals_count(), 3);
+        assert_eq!(tree.all_ephemeral_paths_len(), 6);
         let order = match listed {
             None => ["/a", "/b", "/c"],
             Some(_) => ["/c", "/a", "/b"],
@@ -521,6 +522,8 @@ fn a_slice_deletes_few_znodes_with_very_long_paths() {
     for (left, result) in [(2, None), (0, Some(Applied::Done))] {
         let applied = tree.apply_slice(&header, &txn, &mut progress, 100, &mut |_| {});
         assert_eq!((tree.ephemerals_count(), applied), (left, result));
+        let paths_len = tree.ephemeral_paths_len(SessionId(5));
+        assert_eq!(tree.all_ephemeral_paths_len(), paths_len);
     }
 }
 
