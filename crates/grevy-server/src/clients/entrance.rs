@@ -130,7 +130,17 @@ impl Door {
         })
     }
 
-    fn refuse(&self, ReachedLimit { from, limit, line }: ReachedLimit) {
+    fn refuse(&self, reached: ReachedLimit) {
+        let ReachedLimit {
+            from,
+            limit,
+            mut line,
+        } = reached;
+        // Clients that gave up during a pause have left connections, which the server has yet to close.
+        let pulse = &self.shared.load.slowest.pulse;
+        if pulse.has_just_stood_still(self.shared.clock.time()) {
+            line += "; this server stood still just before";
+        }
         self.shared.metrics.connections_rejected.add(1);
         self.shared.refusals.tell(from, limit, line);
         self.shared.clients.want_place(from);

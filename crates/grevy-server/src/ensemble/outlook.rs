@@ -137,18 +137,22 @@ fn state_and_why(peer: &Peer) -> (&'static str, String) {
                 );
                 return (NONE_YET, why);
             }
-            let servers = names(&without);
-            let why = match candidate {
+            let say = if without.len() == 1 { "says" } else { "say" };
+            let awaited = format!("waits for what {} {say}", names(&without));
+            let mut why = match candidate {
                 Some(ServerId(candidate)) if without.is_empty() => {
                     format!(
                         "all have chosen server {candidate}, but in different rounds of the election"
                     )
                 }
                 Some(ServerId(candidate)) => {
-                    format!("it votes for server {candidate}, and waits for what {servers} say")
+                    format!("it votes for server {candidate}, and {awaited}")
                 }
-                None => format!("it waits for what {servers} say"),
+                None => format!("it {awaited}"),
             };
+            if !unreachable.is_empty() {
+                why += &format!("; {} cannot be reached", names(&unreachable));
+            }
             (NONE_YET, why)
         }
         (phase, Some(leader)) if leader == peer.id() => {

@@ -396,6 +396,26 @@ fn a_reminder_tells_of_the_servers_own_pause() {
 }
 
 #[test]
+fn a_leader_without_a_quorum_does_not_count_its_observer() {
+    let mut member = Member::new();
+    member.lead();
+    member.pass(TICK * 20);
+    member.join(4, true);
+    member.told();
+    let (clients, stats, load) = (ClientMap::default(), Stats::default(), no_statistics());
+    for _ in 0..2 {
+        member.pass(TICK);
+        let clients = ClientAccess::new(&clients, &stats, &load, None);
+        member
+            .node
+            .handle_timeout(member.now, &member.tree, &clients);
+    }
+    member.settle();
+    let expected = "looking for a leader: too few servers follow this leader; there are only 1";
+    assert_eq!(member.told().last().map(String::as_str), Some(expected));
+}
+
+#[test]
 fn server_with_failed_storage_logs_no_reminder() {
     let mut member = Member::new();
     member.connected(1, true);
@@ -426,7 +446,8 @@ fn outlook_names_the_servers_that_are_missing() {
     member.connected(1, true);
     says(
         &member,
-        "it has no leader yet: it votes for server 3, and waits for what servers 1 and 2 say",
+        "it has no leader yet: it votes for server 3, and waits for what servers 1 and 2 say; \
+         server 2 cannot be reached",
     );
     member.hear(1, PeerState::Looking, 3);
     says(

@@ -668,7 +668,7 @@ impl Leader {
             true => Ok(()),
             false => Err(RoleEnded(format!(
                 "too few servers follow this leader; there are only {}",
-                living.len()
+                living.iter().filter(|it| common.is_voter(**it)).count()
             ))),
         }
     }

@@ -214,7 +214,7 @@ impl Peer {
                     self.look_without(now, server, text);
                 } else if has_failed && learner.has_waited_in_vain(&self.common) {
                     let text = format!(
-                        "server {} was elected, but has not begun to serve; if this repeats, check that large packets pass (MTU)",
+                        "server {} was elected, but has not begun to serve; it may hang. If this repeats, check that large packets pass (MTU)",
                         server.0
                     );
                     self.look_without(now, server, text);
