@@ -18,7 +18,8 @@ The lock is released when the command ends. The command gets these environment v
 GREVY_LOCK, the path; GREVY_NODE, its own znode; and GREVY_FENCE, a number that grows with each
 holder. Signals are passed on to the command. The znodes are compatible with Curator's
 InterProcessMutex: _c_<uuid>-lock-NNNNNNNNNN. Clients of kazoo wait in the same queue if they use
-Lock(..., extra_lock_patterns=['-lock-']).
+Lock(..., extra_lock_patterns=['-lock-']). Create the path beforehand for them: the servers remove
+an empty one that this command has created.
 
 If another process may get the lock soon, the command and all processes that it started get SIGTERM,
 and SIGKILL if they do not end in time.
