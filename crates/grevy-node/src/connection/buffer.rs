@@ -13,9 +13,9 @@ use grevy_tree::LongData;
 const LONG_TAIL: usize = 64 << 10;
 /// Long data are not copied behind so many bytes. Only answers that had no room get there, and a thousand may follow.
 const MOST_BEFORE_COPY: usize = 2 << 20;
-/// A longer tail is [cut](OutputBuffer::cut_tail) into pieces.
+/// Longer pieces are [cut](OutputBuffer::cut_piece).
 const LONGEST_UNCUT: usize = 4 << 20;
-/// Bytes of each such piece.
+/// Bytes that are cut off at a time.
 const CUT: usize = 1 << 20;
 
 /// The output of a connection, in pieces. Most often, there is just one piece: the *tail*, to which all is appended.
@@ -126,6 +126,22 @@ impl Earlier {
         self.data -= piece.data_len();
     }
 
+    fn cut_piece(&mut self) -> bool {
+        for (at, piece) in self.pieces.iter_mut().enumerate() {
+            if let Piece::Own(long) = piece
+                && long.len() > LONGEST_UNCUT
+            {
+                self.own -= long.capacity();
+                let end = long.split_off(long.len() - CUT);
+                long.shrink_to_fit();
+                self.own += long.capacity() + end.capacity();
+                self.pieces.insert(at + 1, Piece::Own(end));
+                return true;
+            }
+        }
+        false
+    }
+
     /// Counts the memory of long data anew, after waiving it if `waives`.
     fn recount(&mut self, waives: bool) {
         for piece in &mut self.pieces {
@@ -228,25 +244,15 @@ impl OutputBuffer {
         })));
     }
 
-    /// Cuts a very long tail into pieces, each of which is freed once it is sent. Takes as long as a copy.
+    /// Cuts a short piece off the end of a very long one. Returns whether there was such a piece.
     ///
-    /// The sending thread would otherwise move the rest of the tail, and free it, in single long steps.
-    pub fn cut_tail(&mut self) {
-        if self.tail.len() <= LONGEST_UNCUT {
-            return;
+    /// Each piece is freed once it is sent. The sending thread would otherwise copy and free the whole in long steps.
+    pub fn cut_piece(&mut self) -> bool {
+        if self.tail.len() > LONGEST_UNCUT {
+            let own = Piece::Own(core::mem::take(&mut self.tail));
+            self.earlier.get_or_insert_default().push(own);
         }
-        let mut rest = core::mem::take(&mut self.tail);
-        // Cutting from the end frees the tail's memory on the way.
-        let starts = (0..rest.len()).step_by(CUT).rev();
-        let cut_off = |start| {
-            let piece = rest[start..].to_vec();
-            rest.truncate(start);
-            rest.shrink_to_fit();
-            Piece::Own(piece)
-        };
-        let pieces: Vec<_> = starts.map(cut_off).collect();
-        let earlier = self.earlier.get_or_insert_default();
-        pieces.into_iter().rev().for_each(|it| earlier.push(it));
+        self.earlier.as_deref_mut().is_some_and(Earlier::cut_piece)
     }
 
     /// The last piece.
@@ -424,16 +430,16 @@ mod tests {
 
     #[test]
     fn a_very_long_tail_is_cut_and_frees_its_memory_while_it_is_sent() {
-        let bytes: Vec<_> = (0..5 * CUT + 7).map(|at| (at % 251) as u8).collect();
+        let bytes: Vec<_> = (0..8 * CUT).map(|at| (at % 251) as u8).collect();
         let mut buffer = OutputBuffer::default();
         buffer.tail().extend(&bytes[..LONGEST_UNCUT]);
-        buffer.cut_tail();
-        assert!(buffer.only_tail().is_some());
+        assert!(!buffer.cut_piece() && buffer.only_tail().is_some());
         buffer.tail().extend(&bytes[LONGEST_UNCUT..]);
-        buffer.cut_tail();
-        buffer.tail().extend(b"next");
-        assert_eq!(buffer.drop_pieces(2 * CUT + 1), 2 * CUT);
+        assert!(buffer.cut_piece());
+        buffer.tail().extend(b"event");
+        while buffer.cut_piece() {}
+        assert_eq!(buffer.drop_pieces(5 * CUT + 1), 5 * CUT);
         assert!(buffer.memory() < 3 * CUT + 1000);
-        assert!(*buffer.joined() == [&bytes[2 * CUT..], b"next"].concat());
+        assert!(*buffer.joined() == [&bytes[5 * CUT..], b"event"].concat());
     }
 }

@@ -253,7 +253,7 @@ impl Wire {
         let for_later = self.unsent().saturating_sub(SENT_AT_ONCE);
         while self.unsent() > 0 {
             if self.unsent() <= for_later {
-                return Ok(Sent::Some);
+                return Ok(Sent::Share);
             }
             match self.write_to(socket) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
@@ -275,13 +275,6 @@ impl Wire {
         let written = socket.try_write(&tail[self.sent..])?;
         self.sent += written;
         Ok(written)
-    }
-
-    /// Cuts a very long answer into pieces, so that the worker need not copy it.
-    fn cut_long_answer(&mut self) {
-        let buffer = self.conn.buffer();
-        buffer.cut_tail();
-        self.sent -= buffer.drop_pieces(self.sent);
     }
 
     /// Moves the unsent output to a buffer of its own size, if the present one is far too large for it.
@@ -309,8 +302,10 @@ const SENT_AT_ONCE: usize = 2 << 20;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Sent {
     All,
-    /// The socket takes no more for now, or has had its share.
+    /// The socket takes no more for now.
     Some,
+    /// The socket may take more, but other connections have their turn first.
+    Share,
 }
 
 impl fmt::Debug for Client {
@@ -578,20 +573,23 @@ impl Client {
         };
         let taken = before.saturating_sub(wire.unsent());
         wire.download.sent(taken, now);
-        let is_full = sent.map_err(|error| error.kind())? == Sent::Some;
-        if is_full != wire.buffers.is_full {
+        let sent = sent.map_err(|error| error.kind())?;
+        let is_full = sent == Sent::Some;
+        if is_full != wire.buffers.is_full || sent == Sent::Share {
             wire.held.progress(now());
         }
         wire.buffers.sent(taken, is_full);
         if is_full {
             wire.held.socket_is_full(taken > 0, now());
+        }
+        if sent != Sent::All {
             if parts {
                 self.cork(false);
             }
             self.look_at_socket(wire);
             wire.drop_sent();
             self.account(wire);
-            return Ok(Sent::Some);
+            return Ok(sent);
         }
         wire.sent = 0;
         wire.conn.output().clear();

@@ -3,18 +3,18 @@
 
 use super::cost::{DELETION, LISTED, answer_len, forecast, record};
 use super::frames::{Most, PREFIX};
-use super::serve::State;
+use super::serve::{State, give_way};
 use super::{Client, Sent, Serve};
 use crate::clients::word::Word;
-use grevy_node::connection::OutputBuffer;
 use grevy_node::dialect::SpokenDialect;
 use grevy_node::{CloseReason, Connection, Time, View, effort};
 use grevy_proto::dialect::alone;
 use grevy_proto::request::RequestHeader;
 use grevy_proto::{Decode as _, OpCode, Reader, SessionId};
 use grevy_tree::Tree;
+use parking_lot::MutexGuard;
 use std::sync::Arc;
-use std::task::Context;
+use std::task::{Context, Poll};
 
 /// A request of many parts takes long from this length on, in bytes.
 const LONG: usize = effort::LONG;
@@ -179,14 +179,21 @@ impl Serve {
     /// meets an error again when it gets them back: one of the requests may be the last one.
     /// Returns the reason if the connection is closing, and has sent its last output.
     pub(super) fn send_away(&self, cx: &mut Context<'_>) -> Option<CloseReason> {
-        // The other thread sends what it adds.
-        let mut wire = self.client.wire_soon()?;
-        if self.client.send(&mut wire).ok()? == Sent::All {
-            return wire.conn.closing().cloned();
+        loop {
+            // The other thread sends what it adds.
+            let mut wire = self.client.wire_soon()?;
+            match self.client.send(&mut wire).ok()? {
+                Sent::All => return wire.conn.closing().cloned(),
+                Sent::Some => drop(wire),
+                Sent::Share => {
+                    let _ = give_way::<()>(cx);
+                    return None;
+                }
+            }
+            if !matches!(self.client.socket.poll_write_ready(cx), Poll::Ready(Ok(()))) {
+                return None;
+            }
         }
-        drop(wire);
-        let _ = self.wake_for_sending(cx);
-        None
     }
 }
 
@@ -195,12 +202,25 @@ impl Client {
     pub(in crate::clients) fn answer_word(&self, word: Word) {
         let is_over = self.wire().is_over;
         if !is_over && let Some(words) = self.shared.words.upgrade() {
-            let mut answer = OutputBuffer::default();
-            *answer.tail() = words.answer(word, self.peer).into_bytes();
-            answer.cut_tail();
-            *self.wire().conn.buffer() = answer;
+            let answer = words.answer(word, self.peer);
+            *self.wire().conn.output() = answer.into_bytes();
+            self.cut_output();
         }
         self.resume();
+    }
+
+    /// Cuts very long output into pieces, so that the worker need not copy it. A write with an event for this
+    /// client waits for one piece at most.
+    fn cut_output(&self) {
+        loop {
+            let mut wire = self.wire();
+            if wire.is_over || !wire.conn.buffer().cut_piece() {
+                return;
+            }
+            let sent = wire.sent;
+            wire.sent -= wire.conn.buffer().drop_pieces(sent);
+            MutexGuard::unlock_fair(wire);
+        }
     }
 
     /// Handles the first of the received requests, which has waited since `since`. Returns the rest to
@@ -215,11 +235,11 @@ impl Client {
             let handled = asked.handled;
             self.pass_on(asked, self.shared.clock.time(), true);
             bytes.drain(..handled);
+            self.cut_output();
         }
         let is_over = {
             let mut wire = self.wire();
             wire.is_away = false;
-            wire.cut_long_answer();
             // The client is not to blame for the wait.
             wire.held.progress(self.shared.clock.time());
             wire.is_incomplete = !bytes.is_empty();

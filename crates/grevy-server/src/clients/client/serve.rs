@@ -344,65 +344,62 @@ impl Serve {
     /// Sends all output, except events that need not keep requests waiting. After the last output of a closing connection,
     /// ends the stream.
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Left>> {
-        let mut wire = self.client.wire();
-        let unsent = wire.unsent();
-        let sent = self.client.send(&mut wire)?;
-        self.busyness
-            .transferred(unsent.saturating_sub(wire.unsent()));
-        let reason = wire.conn.closing().cloned();
-        let left = Left {
-            events: sent == Sent::Some,
-            reads: self.client.has_due_reads(&wire),
-        };
-        if left.events && self.client.only_lags(&mut wire) {
-            self.wake_for_sending(cx)?;
+        loop {
+            let mut wire = self.client.wire();
+            let unsent = wire.unsent();
+            let sent = self.client.send(&mut wire)?;
+            self.busyness
+                .transferred(unsent.saturating_sub(wire.unsent()));
+            if sent == Sent::Share {
+                return give_way(cx);
+            }
+            let reason = wire.conn.closing().cloned();
+            let left = Left {
+                events: sent == Sent::Some,
+                reads: self.client.has_due_reads(&wire),
+            };
+            if left.events && self.client.only_lags(&mut wire) {
+                match self.client.socket.poll_write_ready(cx)? {
+                    Poll::Ready(()) => continue,
+                    Poll::Pending => return Poll::Ready(Ok(left)),
+                }
+            }
+            if sent == Sent::Some {
+                // Room for an answer is not kept until this client reads.
+                if std::mem::take(&mut wire.room) > 0 {
+                    self.client.account(&mut wire);
+                }
+                // A pass is not kept either.
+                self.client.end_upload(&mut wire);
+                let has_room = wire.has_joined() && !self.client.is_in_line();
+                if has_room {
+                    self.client.leave_line(&mut wire);
+                }
+                drop(wire);
+                if has_room {
+                    // Others need not wait until this client reads.
+                    self.client.shared.clients.let_in();
+                    self.account();
+                }
+                if reason.is_some() && !self.is_ending {
+                    // Without a session, the connection has the same time limit as a new one.
+                    self.is_ending = true;
+                    self.client.shared.newcomers.push(&self.client);
+                }
+                if self.client.socket.poll_write_ready(cx)?.is_ready() {
+                    continue;
+                }
+                let spilled = READ.with_borrow_mut(|buffer| self.client.poll_spill(cx, buffer));
+                self.busyness.transferred(ready!(spilled)?);
+                return give_way(cx);
+            }
+            replies::give_back(wire.conn.output());
+            drop(wire);
+            if let Some(reason) = reason {
+                self.finish(&reason)?;
+            }
             return Poll::Ready(Ok(left));
         }
-        if sent == Sent::Some {
-            // Room for an answer is not kept until this client reads.
-            if std::mem::take(&mut wire.room) > 0 {
-                self.client.account(&mut wire);
-            }
-            // A pass is not kept either.
-            self.client.end_upload(&mut wire);
-            let has_room = wire.has_joined() && !self.client.is_in_line();
-            if has_room {
-                self.client.leave_line(&mut wire);
-            }
-            drop(wire);
-            if has_room {
-                // Others need not wait until this client reads.
-                self.client.shared.clients.let_in();
-                self.account();
-            }
-            if reason.is_some() && !self.is_ending {
-                // Without a session, the connection has the same time limit as a new one.
-                self.is_ending = true;
-                self.client.shared.newcomers.push(&self.client);
-            }
-            if self.wake_for_sending(cx)? {
-                return Poll::Pending;
-            }
-            let spilled = READ.with_borrow_mut(|buffer| self.client.poll_spill(cx, buffer));
-            self.busyness.transferred(ready!(spilled)?);
-            return give_way(cx);
-        }
-        replies::give_back(wire.conn.output());
-        drop(wire);
-        if let Some(reason) = reason {
-            self.finish(&reason)?;
-        }
-        Poll::Ready(Ok(left))
-    }
-
-    /// Has the task woken once the socket takes more output, and other connections have had their turn.
-    /// Returns whether the socket does so already.
-    pub(super) fn wake_for_sending(&self, cx: &mut Context<'_>) -> io::Result<bool> {
-        let takes_more = self.client.socket.poll_write_ready(cx)?.is_ready();
-        if takes_more {
-            let _ = give_way::<()>(cx);
-        }
-        Ok(takes_more)
     }
 
     fn finish(&mut self, reason: &CloseReason) -> io::Result<()> {
@@ -637,7 +634,7 @@ impl Turn {
 }
 
 /// Lets the worker serve its other connections, also those that have just become ready.
-fn give_way<T>(cx: &mut Context<'_>) -> Poll<T> {
+pub(super) fn give_way<T>(cx: &mut Context<'_>) -> Poll<T> {
     // The first poll returns pending. The task is woken after the others have had their turn.
     let mut turn_of_others = pin!(tokio::task::yield_now());
     let _ = turn_of_others.as_mut().poll(cx);

@@ -161,7 +161,7 @@ impl Session {
                 return Ok(Sent::All);
             }
             if output.len() - *sent <= for_later {
-                return Ok(Sent::Some);
+                return Ok(Sent::Share);
             }
             self.encrypted = pieces::write(output, sent, |it| {
                 self.connection.writer().write_vectored(it)
