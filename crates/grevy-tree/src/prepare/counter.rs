@@ -9,7 +9,7 @@ use alloc::borrow::Cow;
 use alloc::format;
 use alloc::vec::Vec;
 use grevy_proto::Acl;
-use grevy_proto::txn::{CreateKind, DIGEST_VERSION, DeleteTxn, Txn, TxnDigest};
+use grevy_proto::txn::{CreateKind, DeleteTxn, Txn};
 
 /// Name of the child.
 const PLACEHOLDER: &str = "restored-counter";
@@ -26,10 +26,7 @@ impl Pending {
         self.begin(tree);
         let mut preparer = Preparer::new(self, tree, context, 0);
         let txn = Txn::Multi(preparer.raise("", count)?.into());
-        let digest = tree.config().digest.then(|| TxnDigest {
-            version: DIGEST_VERSION,
-            digest: self.digest(tree),
-        });
+        let digest = self.txn_digest(tree);
         Some(Prepared { txn, digest })
     }
 }

@@ -11,7 +11,7 @@ use crate::tree::Tree;
 use alloc::vec::Vec;
 use core::cell::RefCell;
 use foldhash::fast::FixedState;
-use grevy_proto::txn::{DIGEST_VERSION, TxnDigest, TxnHeader};
+use grevy_proto::txn::{TxnDigest, TxnHeader};
 use grevy_proto::{Encode, ErrorCode, Id, OpCode, SessionId, StatPersisted, Xid, Zxid};
 use hashbrown::HashSet;
 
@@ -146,10 +146,7 @@ impl Pending {
                 op: decided.op.wire(),
             },
             body: &decided.body,
-            digest: tree.config().digest.then(|| TxnDigest {
-                version: DIGEST_VERSION,
-                digest: self.digest(tree),
-            }),
+            digest: self.txn_digest(tree),
         })
     }
 }

@@ -34,7 +34,7 @@ use grevy_proto::dialect::decode_parts;
 use grevy_proto::multi::decode_multi;
 use grevy_proto::path::split_last;
 use grevy_proto::request::{self, Reconfig};
-use grevy_proto::txn::{DIGEST_VERSION, Txn, TxnDigest, TxnHeader};
+use grevy_proto::txn::{Txn, TxnDigest, TxnHeader};
 use grevy_proto::{Decode, ErrorCode, Id, OpCode, Reader, SessionId, StatPersisted, Xid, Zxid};
 use pending::{Hashed, PendingZnode, View, is_quota};
 use quota::RecentQuota;
@@ -183,10 +183,7 @@ impl Pending {
         }
         let digest = match txn {
             Err(_) => None,
-            Ok(_) => tree.config().digest.then(|| TxnDigest {
-                version: DIGEST_VERSION,
-                digest: self.digest(tree),
-            }),
+            Ok(_) => self.txn_digest(tree),
         };
         let txn = txn.unwrap_or_else(|code| Txn::Error(code.wire()));
         Ok(Prepared { txn, digest })

@@ -20,6 +20,7 @@ use alloc::collections::{BTreeSet, VecDeque};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use grevy_proto::txn::{DIGEST_VERSION, TxnDigest};
 use grevy_proto::{Acl, SessionId, StatPersisted, Zxid};
 use records::{KEPT, KEPT_PATH, Records};
 
@@ -210,6 +211,14 @@ impl Pending {
             true => tree.digest(),
             false => self.digest,
         }
+    }
+
+    /// That digest as a transaction carries it; `None` if the tree has no digest.
+    pub(super) fn txn_digest(&self, tree: &Tree) -> Option<TxnDigest> {
+        tree.config().digest.then(|| TxnDigest {
+            version: DIGEST_VERSION,
+            digest: self.digest(tree),
+        })
     }
 
     /// Brings the records and znodes of these paths into the processor's cache. The paths need not
@@ -528,7 +537,7 @@ impl<'a> View<'a> {
             Self::Pending(znode, None) => match &znode.acl {
                 PendingAcl::New(list) => list,
                 PendingAcl::Open => &OPEN,
-                // Unreachable: the tree has the znode of each such record.
+                // Only a rehearsal gets here, if its znode was deleted meanwhile.
                 PendingAcl::Applied => &NOBODY,
             },
         }

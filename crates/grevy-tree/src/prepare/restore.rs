@@ -119,7 +119,7 @@ impl Pending {
         self.reserve(paths.len());
         let mut decision = Decision::new(backup, paths);
         while decision.advance(Preparer::new(self, tree, context, 0)) {}
-        let (prepared, changes) = decision.finish(self, tree);
+        let (prepared, changes) = decision.finish(self.txn_digest(tree));
         if !keeps(&prepared, &changes) {
             self.roll_back(tree);
         }
@@ -133,7 +133,7 @@ impl Comparison {
     /// not be proposed.
     ///
     /// `tree` is called for every few znodes, and other changes may go on between two calls. Znodes that
-    /// have changed since the comparison began may be told wrongly.
+    /// have changed since the comparison began may be told wrongly, and so may those above or below them.
     pub fn rehearse<'b, T: Deref<Target = Tree>>(
         self,
         backup: &'b Backup,
@@ -146,7 +146,7 @@ impl Comparison {
         pending.reserve(2 * self.found.len());
         let mut decision = Decision::new(backup, self.found);
         while decision.advance(Preparer::new(&mut pending, &tree(), context, 0)) {}
-        let tree = tree();
-        decision.finish(&pending, &tree)
+        let digest = pending.txn_digest(&tree());
+        decision.finish(digest)
     }
 }

@@ -130,7 +130,7 @@ impl Leader {
         assert_eq!(prepared.digest.is_none(), is_error, "{prepared:?}");
         if let Some(digest) = prepared.digest {
             let actual = TxnDigest {
-                version: DIGEST_VERSION,
+                version: grevy_proto::txn::DIGEST_VERSION,
                 digest: self.tree.digest(),
             };
             assert_eq!(digest, actual, "{:?}", prepared.txn);

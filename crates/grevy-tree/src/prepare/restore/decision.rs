@@ -6,10 +6,9 @@
 use super::Changes;
 use crate::ephemeral_type::EphemeralType;
 use crate::prepare::pending::{Hashed, PendingZnode, View};
-use crate::prepare::{Pending, Prepared, Preparer, version_after};
+use crate::prepare::{Prepared, Preparer, version_after};
 use crate::quota;
 use crate::restore::{Backup, SLICE_BYTES, content_len, has_same_data, is_ahead};
-use crate::tree::Tree;
 use crate::warm::AT_ONCE;
 use crate::znode::Znode;
 use alloc::borrow::Cow;
@@ -19,9 +18,7 @@ use alloc::vec::Vec;
 use core::iter::from_fn;
 use grevy_proto::Acl;
 use grevy_proto::path::above;
-use grevy_proto::txn::{
-    CreateKind, DIGEST_VERSION, DeleteTxn, SetAclTxn, SetDataTxn, Txn, TxnDigest,
-};
+use grevy_proto::txn::{CreateKind, DeleteTxn, SetAclTxn, SetDataTxn, Txn, TxnDigest};
 
 /// A restore that is being turned into a transaction.
 pub(super) struct Decision<'b> {
@@ -70,12 +67,8 @@ impl<'b> Decision<'b> {
         restorer.delete_some() || restorer.create_some() || restorer.raise_some()
     }
 
-    /// Returns the transaction. `pending` has its records.
-    pub(super) fn finish(self, pending: &Pending, tree: &Tree) -> (Prepared<'b>, Changes) {
-        let digest = tree.config().digest.then(|| TxnDigest {
-            version: DIGEST_VERSION,
-            digest: pending.digest(tree),
-        });
+    /// Returns the transaction, after which the tree has this digest.
+    pub(super) fn finish(self, digest: Option<TxnDigest>) -> (Prepared<'b>, Changes) {
         let txn = Txn::Multi(self.parts);
         (Prepared { txn, digest }, self.changes)
     }
