@@ -1,7 +1,7 @@
 //! Common part of queues: elements are persistent sequential znodes, which are taken in the order
 //! of their names.
 
-use crate::listing::Listing;
+use crate::listing::{Listed, Listing};
 use crate::parents::{child, ensure_persistent};
 use crate::patience::{look, names_below, patient};
 use grevy_client::{Client, CreateOptions, Error, ErrorCode, Stat};
@@ -114,7 +114,7 @@ impl Line {
                     return Ok(None);
                 };
                 let taken = match self.read_with_stat(&listed.name).await? {
-                    Some((data, stat)) if listed.is(&stat) => {
+                    Some((data, stat)) if self.is_listed(&listed, &stat).await? => {
                         self.delete(&listed.name).await?.then_some(data)
                     }
                     _ => None,
@@ -128,6 +128,10 @@ impl Line {
                 return Ok(None);
             }
         }
+    }
+
+    async fn is_listed(&self, listed: &Listed, znode: &Stat) -> Result<bool, Error> {
+        patient(&self.client, || listed.is(znode, &self.client, &self.path)).await
     }
 
     /// Keeps a new list for this take and later ones; returns whether it has elements.

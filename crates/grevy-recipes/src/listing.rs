@@ -36,12 +36,19 @@ struct Rest {
 pub(crate) struct Listed {
     pub name: String,
     as_of: Zxid,
+    /// The transaction that created the queue's znode.
+    queue: Zxid,
 }
 
 impl Listed {
     /// Whether the znode with this name is still the listed one. Names come again if the queue's znode is made anew.
-    pub fn is(&self, znode: &Stat) -> bool {
-        znode.czxid <= self.as_of
+    pub async fn is(&self, znode: &Stat, client: &Client, path: &str) -> Result<bool, Error> {
+        if znode.czxid <= self.as_of {
+            return Ok(true);
+        }
+        // A new child does not always change `pzxid`, for example once ZooKeeper has stopped counting.
+        let queue = client.exists(path).await?;
+        Ok(queue.is_some_and(|queue| queue.czxid == self.queue))
     }
 }
 
@@ -50,9 +57,7 @@ impl Listing {
     pub fn replace(&self, names: &[String], queue: &Stat) {
         let mut rest = self.rest();
         if queue.pzxid >= rest.queue.pzxid {
-            // When ZooKeeper stops counting, a new child no longer changes `pzxid` either.
-            let as_of = creations(queue).map_or(Zxid(i64::MAX), |_| queue.pzxid);
-            let listed = |name: &String| (name.clone(), as_of);
+            let listed = |name: &String| (name.clone(), queue.pzxid);
             rest.names = names.iter().map(listed).collect();
             rest.queue = *queue;
             let priorities = names.iter().filter_map(|name| Priority::of(name));
@@ -90,7 +95,9 @@ impl Listing {
             let looks: Vec<_> = front.iter().map(look).collect();
             for (listed, look) in front.into_iter().zip(looks) {
                 match look.await? {
-                    Some(znode) if listed.is(&znode) => return Ok(Some(listed.name)),
+                    Some(znode) if listed.is(&znode, client, path).await? => {
+                        return Ok(Some(listed.name));
+                    }
                     _ => self.pass(&listed),
                 }
             }
@@ -141,6 +148,7 @@ impl Listing {
         let listed = |(name, &as_of): (&String, &Zxid)| Listed {
             name: name.clone(),
             as_of,
+            queue: rest.queue.czxid,
         };
         wanted.take(count).map(listed).collect()
     }
@@ -224,14 +232,19 @@ mod tests {
     }
 
     #[test]
-    fn an_element_after_the_counter_has_stopped_is_still_the_listed_one() {
-        let listing = Listing::default();
-        listing.replace(&["qn-2147483647".to_owned()], &queue(i32::MAX, 1));
-        let element = Stat {
-            czxid: Zxid(2),
-            ..Stat::default()
-        };
-        assert!(listing.first().unwrap().is(&element));
+    fn an_element_that_is_newer_than_the_pzxid_of_its_list_is_still_the_listed_one() {
+        grevy_testing::run(async |client| {
+            let options = grevy_client::CreateOptions::persistent();
+            let without_element = client.create("/q", b"", &options).await?.stat;
+            client.create("/q/qn-0", b"", &options).await?;
+            let listing = Listing::default();
+            listing.replace(&["qn-0".to_owned()], &without_element);
+            let first = listing
+                .first_present(&client, "/q", &HashSet::new())
+                .await?;
+            assert_eq!(first.as_deref(), Some("qn-0"));
+            Ok(())
+        });
     }
 
     #[test]
