@@ -293,11 +293,14 @@ impl Election {
         if now >= self.resend_at && !self.over {
             self.is_stalled = true;
             self.send_all();
-            let is_connected = |peer: &Peer| peer.connected == Some(true);
-            self.interval = (self.interval * 2).min(self.config.max_interval);
-            if !self.peers.values().any(is_connected) {
+            let has = |state| self.peers.values().any(|it| it.connected == Some(state));
+            // Voters that come back do not dial a server without a vote.
+            let is_voter = self.memberships.is_voter(self.candidate.id);
+            if !has(true) || !is_voter && has(false) {
                 self.outputs.push_back(ElectionOutput::DialAll);
-            } else if !self.memberships.is_voter(self.candidate.id) {
+            }
+            self.interval = (self.interval * 2).min(self.config.max_interval);
+            if !is_voter {
                 let longest = LONGEST_WITHOUT_VOTE.max(self.config.min_interval);
                 self.interval = self.interval.min(longest);
             }

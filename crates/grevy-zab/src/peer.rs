@@ -114,6 +114,8 @@ pub struct Peer {
     masters: Vec<Option<ServerId>>,
     /// The server through which this one has last served.
     lost_master: Option<ServerId>,
+    /// Voters that were not among the supporters of the last leader, and have said nothing since. They may be frozen.
+    unconfirmed: BTreeSet<ServerId>,
     /// The end of this server's last service.
     served_until: Option<Time>,
     /// The round of the last election.
@@ -298,6 +300,7 @@ impl Peer {
             relay: None,
             masters: Vec::new(),
             lost_master: None,
+            unconfirmed: BTreeSet::new(),
             served_until: None,
             round: 0,
             vote: Vote {
@@ -587,6 +590,7 @@ impl Peer {
         self.vote = vote;
         self.found_at = now;
         self.unreachable.found(vote.leader);
+        self.unconfirmed = &self.common.members.voters() - &supporters;
         if vote.leader == self.common.me {
             self.lead(now, supporters);
         } else {

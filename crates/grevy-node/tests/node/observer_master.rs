@@ -315,6 +315,21 @@ fn an_observer_soon_passes_over_a_frozen_voter() {
 }
 
 #[test]
+fn an_observer_soon_passes_over_a_voter_that_froze_during_a_long_election() {
+    for seed in 1..8 {
+        let mut cluster = started(3, 1, seed);
+        cluster.kill(1);
+        cluster.kill(2);
+        cluster.run_for(20 * TICK);
+        cluster.behind.insert(0);
+        cluster.start(1);
+        cluster.start(2);
+        cluster.run_until("a leader", SECONDS, |c| c.serves(1) && c.serves(2));
+        cluster.run_within("its service", 2 * TICK, |c| c.serves(3));
+    }
+}
+
+#[test]
 fn an_observer_keeps_its_clients_beside_a_voter_that_is_slow_to_join() {
     for seed in 1..12 {
         let mut cluster = started(5, 1, seed);

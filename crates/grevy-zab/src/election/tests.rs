@@ -635,17 +635,20 @@ fn an_observer_asks_again_soon_after_a_voter_has_come() {
 }
 
 #[test]
-fn an_observer_with_a_connection_goes_on_asking_twice_a_second() {
+fn an_observer_goes_on_asking_and_dialling_twice_a_second() {
     let observer = Candidate {
         id: ServerId(9),
         ..start(3, VoterStatus::Normal).candidate
     };
-    for (connected, pause) in [(true, 500), (false, 1_000)] {
+    for (connected, dials) in [(0, true), (2, true), (3, false)] {
         let mut election = Election::start(at(0), observer, members(3), 0, CONFIG);
-        election.handle_peer(at(0), ServerId(2), connected);
+        for voter in 1..=3 {
+            election.handle_peer(at(0), ServerId(voter), voter <= connected);
+        }
         for seconds in 1..10 {
             election.handle_timeout(at(seconds * 2_000));
         }
-        assert_eq!(election.next_timeout(), Some(at(18_000 + pause)));
+        assert_eq!(election.next_timeout(), Some(at(18_500)));
+        assert_eq!(outputs(&mut election).contains(&"dial".into()), dials);
     }
 }

@@ -16,6 +16,7 @@ impl Peer {
     pub fn handle_notification(&mut self, now: Time, from: ServerId, message: &Notification) {
         self.common.hear_hosts(message.config.as_deref());
         self.common.silent_voters.remove(&from);
+        self.unconfirmed.remove(&from);
         if self.waits_until().is_none() {
             self.hoped_at = now;
         }

@@ -122,7 +122,7 @@ impl Peer {
     }
 
     /// When this observer passes over a follower that does not answer, because clients wait here for only two ticks. A follower
-    /// that was heard on the election port gets longer. That one is still joining, and may need as long as a snapshot takes.
+    /// that has supported the leader, or was heard since, gets longer. That one is still joining, and may need as long as a snapshot takes.
     pub(super) fn passes_over_at(&self) -> Option<Time> {
         let Role::Learning(learner) = &self.role else {
             return None;
@@ -132,7 +132,7 @@ impl Peer {
         if !waits || master == learner.leader {
             return None;
         }
-        if self.common.silent_voters.contains(&master) {
+        if self.unconfirmed.contains(&master) {
             return Some(self.found_at + tick / 4);
         }
         let at = self.found_at + (tick / 2).max(LEAST_WAIT);

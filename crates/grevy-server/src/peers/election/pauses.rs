@@ -1,10 +1,12 @@
 //! Pauses between attempts to connect.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const FIRST: Duration = Duration::from_millis(50);
 /// The longest pause. A connection that ends sooner than this does not count as good.
 pub(super) const LONGEST: Duration = Duration::from_secs(3);
+/// Least time between two log lines about consecutive failures.
+const BETWEEN_LINES: Duration = Duration::from_secs(60);
 
 /// Pauses that double. Servers must find each other fast when one comes back, but a missing one
 /// must not keep them busy.
@@ -12,6 +14,7 @@ pub(super) const LONGEST: Duration = Duration::from_secs(3);
 pub(super) struct Pauses {
     last: Duration,
     taken: u32,
+    last_line: Option<Instant>,
 }
 
 impl Pauses {
@@ -25,6 +28,15 @@ impl Pauses {
     /// Number of pauses since the last good connection.
     pub(super) fn taken(&self) -> u32 {
         self.taken
+    }
+
+    /// Whether a failure at this time gets a log line.
+    pub(super) fn takes_line(&mut self, now: Instant) -> bool {
+        let is_due = self.last_line.is_none_or(|it| now >= it + BETWEEN_LINES);
+        if is_due {
+            self.last_line = Some(now);
+        }
+        is_due
     }
 
     /// Notes a good connection: the next pause is the shortest again.
@@ -45,5 +57,15 @@ mod tests {
         assert_eq!(millis, [50, 100, 200, 400, 800, 1600, 3000, 3000]);
         pauses.reset();
         assert_eq!(pauses.next(), FIRST);
+    }
+
+    #[test]
+    fn failures_get_one_line_a_minute_and_another_after_a_good_connection() {
+        let (mut pauses, start) = (Pauses::default(), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let told: Vec<_> = (0..130).filter(|it| pauses.takes_line(at(*it))).collect();
+        assert_eq!(told, [0, 60, 120]);
+        pauses.reset();
+        assert!(pauses.takes_line(at(130)));
     }
 }

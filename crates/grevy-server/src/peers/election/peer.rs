@@ -33,8 +33,6 @@ const AT_ONCE: Duration = Duration::from_secs(1);
 const GRACE: Duration = Duration::from_millis(500);
 const REFUSED: &str = "that server ended it at once. If it refuses the certificate or password of \
                        this server, its log says so";
-/// One in this many consecutive failures makes a log line.
-const LINE_EVERY: u32 = 20;
 
 /// One other server, as its task and others see it.
 #[derive(Debug)]
@@ -168,7 +166,7 @@ impl Peer {
                         pauses.reset();
                     }
                 }
-                Err(error) => self.unreachable(context, &pauses, &error),
+                Err(error) => self.unreachable(context, &mut pauses, &error),
             }
             if !self.is_wanted() {
                 return;
@@ -216,7 +214,7 @@ impl Peer {
                 called = self.ask_for_call(context, pause) => match called {
                     // The other server knows now that it should call. This connection is not used.
                     Some(Ok(_)) => unanswered += 1,
-                    Some(Err(error)) => self.unreachable(context, &pauses, &error),
+                    Some(Err(error)) => self.unreachable(context, &mut pauses, &error),
                     None => return,
                 }
             }
@@ -423,8 +421,8 @@ impl Peer {
         }
     }
 
-    fn unreachable(&self, context: &Context, pauses: &Pauses, error: &io::Error) {
-        if pauses.taken().is_multiple_of(LINE_EVERY) {
+    fn unreachable(&self, context: &Context, pauses: &mut Pauses, error: &io::Error) {
+        if pauses.takes_line(Instant::now().into_std()) {
             let advice = match secure::is_insecure(error) {
                 true => "",
                 false if context.events.has_just_stood_still() => crate::peers::OWN_PAUSE,
