@@ -143,27 +143,13 @@ impl Scene {
     }
 }
 
-#[tokio::test]
-async fn one_consumer_empties_a_long_queue_with_few_bytes() {
-    let mut bytes = Vec::new();
-    for kind in KINDS {
-        let scene = Scene::new(kind).await;
-        let consumer = scene.consumer().await;
-        for n in 0..LONG {
-            assert_eq!(consumer.take().await, n, "{kind:?}");
-        }
-        bytes.push(scene.bytes_per_take());
-    }
-    assert!(bytes.iter().all(|bytes| *bytes < 1500), "{bytes:?}");
-}
-
-#[tokio::test]
-async fn eight_consumers_in_turn_empty_a_long_queue_with_few_bytes() {
+/// Has so many consumers empty a long queue of each kind in turns. Returns the bytes for each take.
+async fn empty_in_turns(count: usize) -> Vec<usize> {
     let mut bytes = Vec::new();
     for kind in KINDS {
         let scene = Scene::new(kind).await;
         let mut consumers = Vec::new();
-        for _ in 0..8 {
+        for _ in 0..count {
             consumers.push(scene.consumer().await);
         }
         for (n, consumer) in (0..LONG).zip(consumers.iter().cycle()) {
@@ -171,6 +157,18 @@ async fn eight_consumers_in_turn_empty_a_long_queue_with_few_bytes() {
         }
         bytes.push(scene.bytes_per_take());
     }
+    bytes
+}
+
+#[tokio::test]
+async fn one_consumer_empties_a_long_queue_with_few_bytes() {
+    let bytes = empty_in_turns(1).await;
+    assert!(bytes.iter().all(|bytes| *bytes < 1500), "{bytes:?}");
+}
+
+#[tokio::test]
+async fn eight_consumers_in_turn_empty_a_long_queue_with_few_bytes() {
+    let bytes = empty_in_turns(8).await;
     assert!(bytes.iter().all(|bytes| *bytes < 4000), "{bytes:?}");
 }
 

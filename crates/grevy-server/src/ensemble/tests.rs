@@ -196,6 +196,17 @@ impl Member {
         self.receive(link, accepted);
     }
 
+    /// Lets the timers of two ticks ring, in which a leader counts its followers.
+    fn check_quorum(&mut self) {
+        let (clients, stats, load) = (ClientMap::default(), Stats::default(), no_statistics());
+        for _ in 0..2 {
+            self.pass(TICK);
+            let clients = ClientAccess::new(&clients, &stats, &load, None);
+            self.node.handle_timeout(self.now, &self.tree, &clients);
+        }
+        self.settle();
+    }
+
     fn told(&mut self) -> Vec<String> {
         std::mem::take(&mut self.told)
     }
@@ -275,15 +286,7 @@ fn reminders_without_a_quorum_become_rarer() {
     member.lead();
     member.told();
     member.pass(TICK * 20);
-    let (clients, stats, load) = (ClientMap::default(), Stats::default(), no_statistics());
-    for _ in 0..2 {
-        member.pass(TICK);
-        let clients = ClientAccess::new(&clients, &stats, &load, None);
-        member
-            .node
-            .handle_timeout(member.now, &member.tree, &clients);
-    }
-    member.settle();
+    member.check_quorum();
     assert_eq!(
         member.told(),
         ["looking for a leader: too few servers follow this leader; there are only 1"]
@@ -402,15 +405,7 @@ fn a_leader_without_a_quorum_does_not_count_its_observer() {
     member.pass(TICK * 20);
     member.join(4, true);
     member.told();
-    let (clients, stats, load) = (ClientMap::default(), Stats::default(), no_statistics());
-    for _ in 0..2 {
-        member.pass(TICK);
-        let clients = ClientAccess::new(&clients, &stats, &load, None);
-        member
-            .node
-            .handle_timeout(member.now, &member.tree, &clients);
-    }
-    member.settle();
+    member.check_quorum();
     let expected = "looking for a leader: too few servers follow this leader; there are only 1";
     assert_eq!(member.told().last().map(String::as_str), Some(expected));
 }

@@ -8,7 +8,7 @@ pub struct ElectionConfig {
     /// First pause before the vote is sent again (`fastleader.minNotificationInterval`, 200 ms). It
     /// doubles each time.
     pub min_interval: Duration,
-    /// Longest such pause (`fastleader.maxNotificationInterval`, 60 s).
+    /// Longest such pause (`fastleader.maxNotificationInterval`, 60 s). A server without a vote stops doubling at 500 ms.
     pub max_interval: Duration,
     /// Longest wait for votes that may still come once there is a quorum (200 ms).
     pub finalize_wait: Duration,

@@ -31,8 +31,8 @@ keys! {
     "cnxTimeout" Property, ms(1), Value("5000"), InEnsemble, "Time to connect to another server after its name is found, and to read from its election port; -1 or 0: `syncLimit`";
     "quorumCnxnTimeoutMs" Property, ms(-1), Value("-1"), InEnsemble, "Time to connect to another server after its name is found, and to read from its election port; -1 or 0: `syncLimit`";
     "tcpKeepAlive" Property, Flag, Value("false"), ALWAYS, "Whether connections of the election port use TCP keep-alive.";
-    "fastleader.minNotificationInterval" Property, ms(1), Value("200"), InEnsemble, "First and longest pause before a notification is repeated";
-    "fastleader.maxNotificationInterval" Property, ms(1), Value("60000"), InEnsemble, "First and longest pause before a notification is repeated";
+    "fastleader.minNotificationInterval" Property, ms(1), Value("200"), InEnsemble, "First and longest pause before a notification is repeated. Observers stop doubling it at 500 ms";
+    "fastleader.maxNotificationInterval" Property, ms(1), Value("60000"), InEnsemble, "First and longest pause before a notification is repeated. Observers stop doubling it at 500 ms";
     "leaderServes" Property, YesNo, Value("yes"), InEnsemble, "`no`: [a leader without clients](ensembles.md#a-leader-without-clients)";
     "leader.maxTimeToWaitForEpoch" Property, ms(-1), Value("-1"), InEnsemble, "Time to wait for a quorum's epochs while an elector looks again; -1: `initLimit` at most";
     "leaderConnectDelayDuringRetryMs" Property, ms(0), Value("100"), InEnsemble, "Pause between attempts to connect to the leader";
