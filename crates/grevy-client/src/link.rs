@@ -184,8 +184,10 @@ pub(crate) async fn ask(server: &HostPort, security: &Security, word: &str) -> i
 
 fn reason(error: &io::Error) -> String {
     match error.kind() {
-        io::ErrorKind::UnexpectedEof => {
-            "the server closed the connection; it may have no quorum, or be stopping, or expect TLS"
+        // A server that closes without reading the handshake resets the connection.
+        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => {
+            "the server closed the connection; it may have no quorum, or be stopping, or expect TLS, \
+             or have too many connections (maxClientCnxns)"
                 .to_owned()
         }
         io::ErrorKind::ConnectionRefused => "connection refused".to_owned(),
@@ -196,6 +198,14 @@ fn reason(error: &io::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_way_of_closing_names_the_limit_on_connections() {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+        for kind in [UnexpectedEof, ConnectionReset, BrokenPipe] {
+            assert!(reason(&kind.into()).contains("maxClientCnxns"), "{kind}");
+        }
+    }
 
     #[tokio::test]
     async fn a_constant_backlog_keeps_the_output_small_and_in_order() {
