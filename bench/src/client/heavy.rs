@@ -144,6 +144,11 @@ impl Heavy {
 /// Creates the znodes that requests of `size` read and write.
 pub fn prepare(client: &mut Client, size: usize) -> Result<()> {
     client.ensure(&data_path(size), &vec![b'x'; size * DATA])?;
+    prepare_children(client, size)
+}
+
+/// Creates only the znode with `size` children.
+pub fn prepare_children(client: &mut Client, size: usize) -> Result<()> {
     client.ensure(&parent(size), b"")?;
     create_children(client, &parent(size), size, false)
 }

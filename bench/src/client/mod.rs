@@ -18,7 +18,7 @@ pub use blocking::Client;
 pub use connection::{Connection, DATA_BYTES, MULTI_SETS, Operation};
 pub use crowd::Crowd;
 pub use fleet::Fleet;
-pub use heavy::{Heavy, LARGEST, prepare};
+pub use heavy::{Heavy, LARGEST, prepare, prepare_children};
 pub use pool::Pool;
 pub use probe::first_read;
 

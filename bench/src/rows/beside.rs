@@ -2,7 +2,9 @@
 
 use super::ordinary::{self, GETS, SETS};
 use super::{Bench, ready};
-use crate::client::{Asker, Client, Crowd, LARGEST, Large, audience, further, prepare};
+use crate::client::{
+    Asker, Client, Crowd, Heavy, LARGEST, Large, audience, further, prepare, prepare_children,
+};
 use crate::clock::{self, SECOND};
 use crate::failure::Result;
 use crate::report::Figure;
@@ -17,6 +19,8 @@ use std::time::Duration;
 const PLACES: usize = 3;
 /// Longest wait of a neighbour for an answer.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// Number of children in the longest list. No limit of the server bounds an answer.
+const MILLION: usize = 1_000_000;
 
 /// Clients whose requests could disturb others.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +34,8 @@ enum Neighbour {
     Watched,
     /// Opens sessions and leaves them.
     Reconnects,
+    /// Lists a [`MILLION`] children. Comes last, so that the other lines have a small tree.
+    ListsMillion,
 }
 
 impl Neighbour {
@@ -39,6 +45,7 @@ impl Neighbour {
             .map(Neighbour::Asks)
             .chain(Crowd::ALL.map(Neighbour::Crowd))
             .chain([Neighbour::Reconnects, Neighbour::Watched])
+            .chain((kind == Kind::Grevy).then_some(Neighbour::ListsMillion))
             .filter(|it| parts.is_empty() || parts.iter().any(|part| it.name().contains(part)))
             .collect()
     }
@@ -50,19 +57,23 @@ impl Neighbour {
             Neighbour::Crowd(crowd) => crowd.name,
             Neighbour::Watched => audience::NAME,
             Neighbour::Reconnects => "new sessions",
+            Neighbour::ListsMillion => "a million names",
         }
     }
 
     /// Sends requests until `stop` is true. Each of the neighbours at work has another `number`.
     fn disturb(self, number: usize, server: SocketAddr, stop: &AtomicBool) -> Result<()> {
+        let keep_asking = |work, size| -> Result<()> {
+            let mut asker = Asker::connect(server, work, size)?;
+            while !stop.load(Ordering::Relaxed) {
+                asker.repeat()?;
+            }
+            Ok(())
+        };
         match self {
             Neighbour::None => {}
-            Neighbour::Asks(work) => {
-                let mut asker = Asker::connect(server, work, LARGEST)?;
-                while !stop.load(Ordering::Relaxed) {
-                    asker.repeat()?;
-                }
-            }
+            Neighbour::Asks(work) => keep_asking(work, LARGEST)?,
+            Neighbour::ListsMillion => keep_asking(Large::Compared(Heavy::GetChildren), MILLION)?,
             Neighbour::Crowd(crowd) => crowd.run(server, || stop.load(Ordering::Relaxed))?,
             Neighbour::Watched => {
                 let path = format!("/watched-{number}");
@@ -138,9 +149,21 @@ fn measure_all(
     ordinary::prepare(&places.ordinary)?;
     // The first measurement only warms the server up.
     let mut is_warm = false;
+    let mut has_million = false;
     for neighbour in [Neighbour::None; 2].into_iter().chain(chosen) {
         let mut neighbours = vec![neighbour; bench.settings.at_once];
         neighbours.extend(also.iter().flat_map(|&further| [further; PLACES]));
+        if !has_million
+            && neighbours
+                .iter()
+                .any(|it| matches!(it, Neighbour::ListsMillion))
+        {
+            prepare_children(
+                &mut Client::connect(places.ordinary.address, PATIENCE)?,
+                MILLION,
+            )?;
+            has_million = true;
+        }
         let latencies = beside(bench, places, &neighbours)?;
         if !std::mem::replace(&mut is_warm, true) {
             continue;
