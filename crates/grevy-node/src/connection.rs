@@ -21,6 +21,7 @@ mod confirming;
 mod dialect;
 mod handshake;
 mod identities;
+mod listing;
 mod looking_back;
 pub mod notebook;
 mod own_writes;
@@ -60,7 +61,7 @@ use core::time::Duration;
 use grevy_proto::reply::{ReplyHeader, encode_reply};
 use grevy_proto::request::RequestHeader;
 use grevy_proto::{Decode, ErrorCode, Id, OpCode, Reader, SessionId, Xid, Zxid};
-use grevy_tree::Tree;
+use grevy_tree::{Listing, Tree};
 use looking_back::LookingBack;
 use notebook::Notebook;
 use unanswered::{Submitted, Unanswered};
@@ -168,6 +169,8 @@ pub struct Connection {
     audit: Option<Box<Audit>>,
     /// Notes for the shell's statistics, while the shell lends them.
     notebook: Option<Box<Notebook>>,
+    /// See [`Connection::lend_listing`].
+    listing: Option<Box<Listing>>,
 }
 
 impl Connection {
@@ -206,6 +209,7 @@ impl Connection {
             stats: ConnectionStats::default(),
             audit: None,
             notebook: None,
+            listing: None,
         }
     }
 

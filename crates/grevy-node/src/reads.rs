@@ -1,15 +1,19 @@
 //! Requests that a server answers by itself, from its own state. Source: `FinalRequestProcessor`.
 
 pub mod dialect;
+mod gap;
+
+pub(crate) use gap::{Gap, LeftOut};
 
 use crate::auth;
 use crate::connection::{ClientId, ConnectionStats, View};
 use crate::dialect::SpokenDialect;
 use crate::watches::Watches;
 use alloc::borrow::Cow;
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use grevy_proto::dialect::FEATURE_FLAGS;
+use grevy_proto::dialect::{FEATURE_FLAGS, FilteredList, Kind};
 use grevy_proto::event::{EventType, encode_notification};
 use grevy_proto::multi::{MultiHeader, decode_read};
 use grevy_proto::reply::{GetDataResponse, ReplyHeader};
@@ -19,7 +23,7 @@ use grevy_proto::{
 };
 use grevy_tree::permission::Checker;
 use grevy_tree::watch::{CatchUp, WatchMode, WatcherId, WatcherType};
-use grevy_tree::{LongData, Tree, Znode};
+use grevy_tree::{Tree, Znode};
 
 /// Whether [`answer`] handles the operation.
 pub fn is_read(op: OpCode) -> bool {
@@ -114,42 +118,15 @@ pub fn answer<W: Watches>(
     code
 }
 
-/// Long data that were left out of an answer, so that nobody has to copy them.
-pub(crate) struct Gap {
-    /// Their place in the output.
-    pub at: usize,
-    pub data: LongData,
-}
-
-impl Gap {
-    /// Appends the record of a getData without its data.
-    #[cold]
-    fn leave(znode: &Znode<'_>, data: LongData, output: &mut Vec<u8>) -> Self {
-        let stat = znode.stat();
-        stat.data_length.encode(output);
-        let at = output.len();
-        stat.encode(output);
-        Self { at, data }
-    }
-
-    /// Copies the data to their place.
-    pub fn copy_into(self, output: &mut Vec<u8>) {
-        let behind = output.split_off(self.at);
-        output.reserve(self.data.bytes().len() + behind.len());
-        output.extend_from_slice(self.data.bytes());
-        output.extend_from_slice(&behind);
-    }
-}
-
-/// Like [`answer`], but leaves out the long data of a getData.
+/// Like [`answer`], but leaves out the long data of a getData, and the names of a very long list.
 #[inline]
-pub(crate) fn answer_with_gap<W: Watches>(
+pub(crate) fn answer_with_gap<'t, W: Watches>(
     caller: &mut Caller<'_>,
     op: OpCode,
     xid: Xid,
     mut reader: Reader<'_>,
-    view: View<'_, W>,
-) -> (ErrorCode, Option<Gap>) {
+    view: View<'t, W>,
+) -> (ErrorCode, Option<Gap<'t>>) {
     let result = match op {
         OpCode::SetWatches => SetWatches::decode(&mut reader).map(|standard| {
             let request = SetWatches2 {
@@ -182,7 +159,7 @@ pub(crate) fn answer_with_gap<W: Watches>(
             (code, None)
         }
     };
-    let left_out = gap.as_ref().map_or(0, |gap| gap.data.bytes().len());
+    let left_out = gap.as_ref().map_or(0, Gap::len);
     let len = i32::try_from(caller.output.len() + left_out - start - 4).unwrap_or(i32::MAX);
     caller.output[start..start + 4].copy_from_slice(&len.to_be_bytes());
     (code, gap)
@@ -245,6 +222,8 @@ const AT_ONCE: usize = 64;
 /// Approximate length of a reply with metadata, and of an entry of a list, in bytes.
 const STAT: usize = 100;
 const LIST_ENTRY: usize = 50;
+/// Expected length from which on a list is made in pieces: 40,000 children.
+const VERY_LONG_LIST: usize = 2_000_000;
 
 fn expected_of_one<W>(op: OpCode, read: &Read<'_>, own: usize, view: View<'_, W>) -> usize {
     // Most trees have only small znodes, which need no lookup here.
@@ -282,13 +261,13 @@ impl From<DecodeError> for Failure {
     }
 }
 
-fn record<W: Watches>(
+fn record<'t, W: Watches>(
     caller: &mut Caller<'_>,
     checker: &Checker,
     op: OpCode,
     reader: &mut Reader<'_>,
-    view: View<'_, W>,
-) -> Result<Option<Gap>, Failure> {
+    view: View<'t, W>,
+) -> Result<Option<Gap<'t>>, Failure> {
     match op {
         OpCode::Exists => {
             let Read { path, watch } = Read::decode(reader)?;
@@ -322,7 +301,7 @@ fn record<W: Watches>(
                 add_watch(caller, &path, WatchMode::Data, view);
             }
             if let Some(data) = znode.long_data() {
-                return Ok(Some(Gap::leave(&znode, data, caller.output)));
+                return Ok(Some(Gap::of_data(&znode, data, caller.output)));
             }
             get_data(&znode).encode(caller.output);
         }
@@ -332,10 +311,11 @@ fn record<W: Watches>(
             if watch {
                 add_watch(caller, &path, WatchMode::Child, view);
             }
-            znode.encode_children(caller.output);
+            let gap = list_children(znode, caller.output);
             if op == OpCode::GetChildren2 {
                 znode.stat().encode(caller.output);
             }
+            return Ok(gap);
         }
         OpCode::GetAcl => {
             let PathOnly { path } = PathOnly::decode(reader)?;
@@ -362,7 +342,7 @@ fn record<W: Watches>(
             dialect::multi_read(caller, checker, reader, view)?
         }
         OpCode::MultiRead => multi_read(caller, checker, reader, view)?,
-        op if dialect::is_read(op) => dialect::answer(caller, checker, op, reader, view)?,
+        op if dialect::is_read(op) => return dialect::answer(caller, checker, op, reader, view),
         OpCode::AddWatch => {
             let WatchOf { path, kind } = WatchOf::decode(reader)?;
             let mode = WatchMode::from_wire(kind).ok_or(ErrorCode::MarshallingError)?;
@@ -393,6 +373,41 @@ fn record<W: Watches>(
         _ => {}
     }
     Ok(None)
+}
+
+/// Appends the list of a znode's children. Leaves out the names of a very long one.
+fn list_children<'t>(parent: Znode<'t>, output: &mut Vec<u8>) -> Option<Gap<'t>> {
+    if has_long_list(parent) {
+        return Some(Gap::of_names(parent, output));
+    }
+    parent.encode_children(output);
+    None
+}
+
+fn has_long_list(parent: Znode<'_>) -> bool {
+    expected_of_children(parent) >= VERY_LONG_LIST
+}
+
+/// Returns the parent's path, if a client with these identities gets a very long list of nothing but names.
+pub(crate) fn parent_of_long_list<W>(
+    op: OpCode,
+    mut reader: Reader<'_>,
+    ids: &[Id],
+    view: View<'_, W>,
+) -> Option<String> {
+    let path = match op {
+        OpCode::GetChildren | OpCode::GetChildren2 => Read::decode(&mut reader).ok()?.path,
+        OpCode::FilteredList => {
+            let list = FilteredList::decode(&mut reader).ok();
+            list.filter(|list| list.kind == Kind::All)?.path
+        }
+        _ => return None,
+    };
+    let parent = view.tree.get(&path).filter(|it| has_long_list(*it))?;
+    let may_read = view
+        .config
+        .may_read(&Checker::default(), parent.access(), ids);
+    may_read.then(|| path.into_owned())
 }
 
 #[inline]

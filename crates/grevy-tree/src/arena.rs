@@ -4,6 +4,7 @@ mod places;
 
 use crate::blobs::{Blob, Blobs};
 use crate::children::Children;
+use crate::listing::PartChanges;
 use crate::long_data::LongData;
 use crate::prefetch::prefetch;
 use crate::short::{are_equal, copy};
@@ -163,6 +164,7 @@ pub(crate) struct Arena {
     blobs: Blobs,
     /// The most bytes of data that a znode has had.
     longest: usize,
+    pub(crate) part_changes: PartChanges,
 }
 
 impl Arena {
@@ -171,6 +173,7 @@ impl Arena {
             places: Places::default(),
             blobs: Blobs::default(),
             longest: 0,
+            part_changes: PartChanges::default(),
         }
     }
 
@@ -359,6 +362,7 @@ impl Arena {
             family.names_len += text.name_len as usize;
             let place = family.children.push(id);
             self.node_mut(id).place = place;
+            self.part_changes.note(place as usize);
         }
         id
     }
@@ -372,9 +376,12 @@ impl Arena {
         self.blobs.remove(blob, len);
         let family = self.node_mut(parent).extra();
         family.names_len -= name_len;
+        let last = family.children.ids().len() - 1;
         if let Some(moved) = family.children.remove(place) {
             self.node_mut(moved).place = place;
+            self.part_changes.note(place as usize);
         }
+        self.part_changes.note(last);
         self.places.remove(id);
     }
 

@@ -2,6 +2,7 @@
 
 use crate::acl_table;
 use crate::ephemeral_type::EphemeralType;
+use crate::listing::PartChanges;
 use crate::long_data::LongData;
 use crate::permission::AccessList;
 use crate::tree::Tree;
@@ -120,6 +121,21 @@ impl<'a> Znode<'a> {
         for id in arena.loading_ahead(ids) {
             arena.name(id).encode(out);
         }
+    }
+
+    /// Returns the names of the children at these places, as a list has them.
+    pub(crate) fn encoded_names(&self, places: Range<usize>) -> Vec<u8> {
+        let arena = &self.tree.arena;
+        let ids = &arena.node(self.id).children()[places];
+        let names = || arena.loading_ahead(ids).map(|id| arena.name(id));
+        let len = names().map(|name| size_of::<i32>() + name.len()).sum();
+        let mut out = Vec::with_capacity(len);
+        names().for_each(|name| name.encode(&mut out));
+        out
+    }
+
+    pub(crate) fn part_changes(&self) -> &'a PartChanges {
+        &self.tree.arena.part_changes
     }
 
     /// The children, in the order of their [names](Self::children).

@@ -104,7 +104,7 @@ impl Connection {
         };
         let (code, gap) = reads::answer_with_gap(&mut caller, op, xid, reader, view);
         if let Some(gap) = gap {
-            self.output.fill(gap);
+            self.output.fill(gap, &mut self.listing);
         }
         self.answers.add(before, self.output.len());
         self.limit_long_paths(record.len(), view);

@@ -2,12 +2,12 @@
 
 use super::Frames;
 use crate::events::SharedFrames;
-use crate::reads::Gap;
+use crate::reads::{Gap, LeftOut};
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use grevy_tree::LongData;
+use grevy_tree::{Listing, LongData};
 
 /// Events do not make a tail grow that has so many bytes. A few bytes would double the memory of a long answer, and copy it.
 const LONG_TAIL: usize = 64 << 10;
@@ -19,7 +19,7 @@ const LONGEST_UNCUT: usize = 4 << 20;
 const CUT: usize = 1 << 20;
 
 /// The output of a connection, in pieces. Most often, there is just one piece: the *tail*, to which all is appended.
-/// Events that many connections share are pieces of their own, and end the tail before them. The same holds for long data of znodes.
+/// Events that many connections share are pieces of their own, and end the tail before them. The same holds for long data of znodes, and for very long lists.
 #[derive(Debug, Default)]
 pub struct OutputBuffer {
     earlier: Option<Box<Earlier>>,
@@ -227,21 +227,35 @@ impl OutputBuffer {
         pieces.any(|piece| matches!(piece, Piece::Data(it) if it.is_waived && it.counted > 0))
     }
 
-    /// Fills a gap in the tail without a copy. Copies behind much other output, which could not be compared otherwise.
-    pub(super) fn fill(&mut self, gap: Gap) {
-        if (LongData::SHORTEST..MOST_BEFORE_COPY).contains(&self.uncompared()) {
-            return gap.copy_into(&mut self.tail);
+    /// Fills a gap in the tail with pieces. Names come from `listing`, as far as these are still right.
+    pub(super) fn fill(&mut self, gap: Gap<'_>, listing: &mut Option<Box<Listing>>) {
+        match gap.content {
+            LeftOut::Data(_) if self.copies_data() => gap.copy_into(&mut self.tail),
+            LeftOut::Data(data) => self.split_tail(gap.at).push(Piece::Data(Box::new(Data {
+                counted: data.share_of_memory(),
+                data,
+                is_waived: false,
+            }))),
+            LeftOut::Names(parent) => {
+                let earlier = self.split_tail(gap.at);
+                let names = listing.take().unwrap_or_default().finish(&parent);
+                names.for_each(|names| earlier.push(Piece::Own(names)));
+            }
         }
-        let Gap { at, data } = gap;
+    }
+
+    /// Whether long data are copied, because much other output before them could not be compared otherwise.
+    fn copies_data(&self) -> bool {
+        (LongData::SHORTEST..MOST_BEFORE_COPY).contains(&self.uncompared())
+    }
+
+    /// Makes a piece of the tail's first `len` bytes.
+    fn split_tail(&mut self, len: usize) -> &mut Earlier {
         let earlier = self.earlier.get_or_insert_default();
         // The tail keeps its memory, which may be a worker's buffer.
-        earlier.push(Piece::Own(self.tail[..at].to_vec()));
-        self.tail.drain(..at);
-        earlier.push(Piece::Data(Box::new(Data {
-            counted: data.share_of_memory(),
-            data,
-            is_waived: false,
-        })));
+        earlier.push(Piece::Own(self.tail[..len].to_vec()));
+        self.tail.drain(..len);
+        earlier
     }
 
     /// Cuts a short piece off the end of a very long one. Returns whether there was such a piece.

@@ -4,8 +4,8 @@
 //! and the tree is not locked for long.
 
 use super::{
-    Caller, Failure, LIST_ENTRY, STAT, add_watch, check, expected_of_children, expected_of_one,
-    readable, record,
+    Caller, Failure, Gap, LIST_ENTRY, STAT, add_watch, check, expected_of_children,
+    expected_of_one, list_children, readable, record,
 };
 use crate::connection::View;
 use crate::dialect::{SpokenDialect, Told};
@@ -58,18 +58,18 @@ pub(super) fn tell(caller: &mut Caller<'_>, told: Told) -> Result<(), Failure> {
 }
 
 /// Answers one of the reads that only the dialect has.
-pub(super) fn answer<W: Watches>(
+pub(super) fn answer<'t, W: Watches>(
     caller: &mut Caller<'_>,
     checker: &Checker,
     op: OpCode,
     reader: &mut Reader<'_>,
-    view: View<'_, W>,
-) -> Result<(), Failure> {
+    view: View<'t, W>,
+) -> Result<Option<Gap<'t>>, Failure> {
     match op {
         OpCode::FilteredList => {
             let list = FilteredList::decode(reader)?;
             let (znode, children) = listed(caller, checker, &list, false, view)?;
-            encode_list(caller, &znode, children.as_deref());
+            return Ok(encode_list(caller, znode, children.as_deref()));
         }
         OpCode::ListWithStatAndData => {
             let request = ListWithStatAndData::decode(reader)?;
@@ -81,7 +81,7 @@ pub(super) fn answer<W: Watches>(
         }
         _ => check_alone(caller, checker, op, reader, view)?,
     }
-    Ok(())
+    Ok(None)
 }
 
 /// Returns the znode and the children to list; `None`: all, of which nothing but the name is told.
@@ -115,17 +115,23 @@ fn listed<'t, W: Watches>(
     Ok((znode, children))
 }
 
-fn encode_list(caller: &mut Caller<'_>, znode: &Znode<'_>, children: Option<&[Znode<'_>]>) {
-    match children {
-        None => znode.encode_children(caller.output),
+fn encode_list<'t>(
+    caller: &mut Caller<'_>,
+    znode: Znode<'t>,
+    children: Option<&[Znode<'_>]>,
+) -> Option<Gap<'t>> {
+    let gap = match children {
+        None => list_children(znode, caller.output),
         Some(children) => {
             encode_len(children.len(), caller.output);
             for child in children {
                 child.name().encode(caller.output);
             }
+            None
         }
-    }
+    };
     znode.stat().encode(caller.output);
+    gap
 }
 
 fn encode_len(len: usize, out: &mut Vec<u8>) {
@@ -141,7 +147,9 @@ fn list_with_stat_and_data<W: Watches>(
     let ListWithStatAndData { list, stat, data } = request;
     let start = caller.output.len();
     let (znode, children) = listed(caller, checker, list, *stat || *data, view)?;
-    encode_list(caller, &znode, children.as_deref());
+    if let Some(gap) = encode_list(caller, znode, children.as_deref()) {
+        gap.copy_into(caller.output);
+    }
     let children = children.unwrap_or_default();
     let with_stat = if *stat { &children[..] } else { &[] };
     encode_len(with_stat.len(), caller.output);

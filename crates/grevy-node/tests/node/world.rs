@@ -424,13 +424,29 @@ impl World {
 
     /// Answers the reads that waited for room, as if the client had read everything.
     pub fn answer_waiting(&mut self, client: ClientId) {
-        let view = View {
+        self.clients.with(client, |c| c.answer_waiting(self.view()));
+    }
+
+    /// The znode whose children a shell would copy ahead for this request.
+    pub fn parent_to_list(
+        &self,
+        client: ClientId,
+        op: OpCode,
+        record: &impl Encode,
+    ) -> Option<String> {
+        let (xid, op) = (Xid(1), op.wire());
+        let frame = [RequestHeader { xid, op }.to_bytes(), record.to_bytes()].concat();
+        self.clients
+            .with(client, |c| c.parent_to_list(&frame, self.view()))?
+    }
+
+    fn view(&self) -> View<'_, RefCell<WatchTable>> {
+        View {
             now: self.now.time,
             tree: &self.tree,
             watches: &self.watches,
             config: &self.config,
-        };
-        self.clients.with(client, |c| c.answer_waiting(view));
+        }
     }
 
     /// The number of frames that all connections have got.

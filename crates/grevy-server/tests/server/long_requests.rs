@@ -8,6 +8,7 @@ use grevy_proto::reply::ReplyHeader;
 use grevy_proto::request::{Read, SetData, SetWatches};
 use grevy_proto::{Decode, Encode, ErrorCode, OpCode, Reader, Stat, Xid, Zxid};
 use grevy_server::clients::Requests as _;
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
@@ -263,4 +264,43 @@ fn a_sync_during_a_long_read_keeps_no_worker_from_answering_gets() {
     assert_eq!(pair[1].get("/"), ErrorCode::Ok);
     drop(read);
     data(&mut pair[0], 1, 0);
+}
+
+#[test]
+fn a_very_long_list_is_that_of_one_moment_while_children_are_deleted() {
+    const CHILDREN: usize = 10_000;
+    let name = |number: usize| format!("{number:0400}");
+    // Deletions jump through the list.
+    let deleted = |turn: usize| name(turn * 997 % CHILDREN);
+    let server = TestServer::new("very-long-list", "forceSync=no\n");
+    let [mut writer, mut reader] = [(); 2].map(|()| Client::connect(server.address));
+    writer.create("/n", b"", 0);
+    for start in (0..CHILDREN).step_by(1000) {
+        writer.create_all("/n", (start..start + 1000).map(name));
+    }
+    let (path, watch) = ("/n".into(), false);
+    let list = request_frame(Xid(1), OpCode::GetChildren2, |out| {
+        Read { path, watch }.encode(out)
+    });
+    std::thread::scope(|scope| {
+        let turns = 0..CHILDREN / 4;
+        let deleting =
+            scope.spawn(|| turns.for_each(|it| writer.delete(&format!("/n/{}", deleted(it)))));
+        while !deleting.is_finished() {
+            reader.stream.write_all(&list).expect("it is taken");
+            let answer = reader.receive();
+            let mut record = Reader::new(&answer);
+            ReplyHeader::decode(&mut record).expect("a header");
+            let count = record.int().expect("a number");
+            let mut next = || record.string().ok().flatten().expect("a name").into_owned();
+            let names: BTreeSet<_> = (0..count).map(|_| next()).collect();
+            let stat = Stat::decode(&mut record).expect("metadata");
+            let gone = stat.cversion as usize - CHILDREN;
+            assert!(
+                names == (gone..CHILDREN).map(deleted).collect(),
+                "after {gone} deletions"
+            );
+            assert_eq!(count, stat.num_children);
+        }
+    });
 }

@@ -2,7 +2,7 @@
 //! connections meanwhile. The connection itself is served again afterwards.
 
 use super::cost::{DELETION, LISTED, answer_len, forecast, record};
-use super::frames::{Most, PREFIX};
+use super::frames::{Asked, Most, PREFIX};
 use super::serve::{State, give_way};
 use super::{Client, Sent, Serve};
 use crate::clients::word::Word;
@@ -11,7 +11,7 @@ use grevy_node::{CloseReason, Connection, Time, View, effort};
 use grevy_proto::dialect::alone;
 use grevy_proto::request::RequestHeader;
 use grevy_proto::{Decode as _, OpCode, Reader, SessionId};
-use grevy_tree::Tree;
+use grevy_tree::{Listing, Tree};
 use parking_lot::MutexGuard;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -223,6 +223,25 @@ impl Client {
         }
     }
 
+    /// Handles the first frame. Copies the names of a very long list first, in slices, so that writes go on.
+    fn handle_long<'b>(&self, bytes: &'b [u8], since: Time) -> Asked<'b> {
+        let asked = self.handle_frames(bytes, since, Most::OneLong);
+        let Some(path) = &asked.parent else {
+            return asked;
+        };
+        let mut listing = Listing::default();
+        let mut copy_slice = || {
+            let (tree, _long) = self.shared.tree.read_long();
+            tree.get(path).is_some_and(|it| listing.advance(&it))
+        };
+        while copy_slice() {}
+        self.wire().conn.lend_listing(Some(listing));
+        let asked = self.handle_frames(bytes, since, Most::OneLong);
+        // The leader, the parent or the permission may be gone by now.
+        self.wire().conn.lend_listing(None);
+        asked
+    }
+
     /// Handles the first of the received requests, which has waited since `since`. Returns the rest to
     /// the connection's task.
     fn handle_apart(&self, since: Time) {
@@ -231,7 +250,7 @@ impl Client {
         let waits_since = self.in_crowd_since(&self.wire()).unwrap_or(since);
         // The end of a session is still wanted after its client has left.
         if begins_with_close(&bytes) || !self.drops_stale(waits_since) {
-            let asked = self.handle_frames(&bytes, since, Most::OneLong);
+            let asked = self.handle_long(&bytes, since);
             let handled = asked.handled;
             self.pass_on(asked, self.shared.clock.time(), true);
             bytes.drain(..handled);
