@@ -180,8 +180,8 @@ impl Node {
         let room = self
             .room_for_java_requests
             .saturating_mul(self.room_for_long_writes / VERY_LONG);
-        // A stopping leader accepts nothing from learners.
-        if line.waiting.is_empty() || self.is_stopping() {
+        // A leader that stops or hands over accepts nothing from learners.
+        if line.waiting.is_empty() || self.is_stopping() || self.peer.hands_over() {
             return None;
         }
         match line.asked {

@@ -259,7 +259,8 @@ impl Node {
         }
     }
 
-    /// Handles a request that a learner forwards for its client.
+    /// Handles a request that a learner forwards for its client. During a hand-over, the learner keeps it for the successor.
+    /// A write in this server's log alone would make this server unable to follow that one.
     pub(crate) fn handle_request(
         &mut self,
         now: Now,
@@ -268,6 +269,9 @@ impl Node {
         request: &Request<'_>,
         draft: Option<&mut Draft>,
     ) {
+        if self.peer.hands_over() {
+            return;
+        }
         let learner = self.learner(link);
         if request.op == OpCode::Sync {
             self.routes.note_sync(request, learner);

@@ -7,7 +7,7 @@ use crate::node::{Node, Queued, millis};
 use crate::output::{Output, Service};
 use crate::request::{Asker, Request};
 use crate::restoring::LAST_CHOSEN_EPOCH;
-use crate::time::Now;
+use crate::time::{Now, Time};
 use alloc::boxed::Box;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
@@ -257,7 +257,8 @@ impl Node {
             pending,
             ..
         } = self;
-        let reconfigure = |change: &Reconfig<'_>| reconfigured(peer, config, tree, change, zxid);
+        let reconfigure =
+            |change: &Reconfig<'_>| reconfigured(peer, config, tree, change, zxid, now.time);
         let context = Context {
             config: &config.prepare,
             session: request.session,
@@ -407,6 +408,7 @@ fn reconfigured(
     tree: &Tree,
     request: &Reconfig<'_>,
     zxid: Zxid,
+    now: Time,
 ) -> Result<Box<[u8]>, ErrorCode> {
     let members = peer.members();
     if members.proposed().is_some() {
@@ -436,8 +438,11 @@ fn reconfigured(
     if changed.any(|(id, member)| prevents_start(*id, member, tree)) {
         return Err(ErrorCode::BadArguments);
     }
-    // A quorum of the new configuration must be in sync already.
-    if !next.quorum.is_quorum(|server| peer.is_in_sync(server)) {
+    // A quorum of the new configuration must be in sync already. A voter that has just fallen silent may never acknowledge the change.
+    if !next
+        .quorum
+        .is_quorum(|server| peer.is_in_sync(server) && peer.hears(server, now))
+    {
         return Err(ErrorCode::NewConfigNoQuorum);
     }
     // All servers would ignore a lower version.

@@ -488,3 +488,43 @@ fn clients_of_a_leader_that_loses_its_vote_get_all_answers_in_order() {
         assert!(cluster.session(leader, newcomer).is_some());
     }
 }
+
+/// The successor would lack such a write. The old leader could not follow it, although the quorum needs both.
+#[test]
+fn a_leader_that_hands_over_logs_no_write_of_a_learner() {
+    for seed in 1..10 {
+        let (mut cluster, leader, operator) = growing(0, seed);
+        let [follower, down] = [1, 2].map(|it| (leader + it) % 3);
+        let client = cluster.connect(follower);
+        cluster.kill(down);
+        cluster.finish_all();
+        cluster.stuck.insert(follower);
+        let line = voters(&[leader]).replace("2888", "2889");
+        join(&mut cluster, leader, operator, &line);
+        cluster.finish_all();
+        let logged = cluster.logged(leader);
+        let asked = [
+            cluster.create(follower, client, "/a"),
+            cluster.sync(follower, client),
+        ];
+        cluster.finish_all();
+        assert_eq!(cluster.logged(leader), logged);
+        cluster.stuck.clear();
+        cluster.run_for(Duration::from_millis(300));
+        let expected = asked.map(|xid| (xid, ErrorCode::Ok));
+        assert_eq!(cluster.replies(follower, client), expected, "{seed}");
+        cluster.check_agreement();
+    }
+}
+
+#[test]
+fn a_change_that_needs_a_silent_voter_is_refused() {
+    let (mut cluster, leader, client) = growing(0, 1);
+    let [silent, healthy] = [1, 2].map(|it| (leader + it) % 3);
+    cluster.behind.insert(silent);
+    cluster.run_for(Duration::from_secs(4));
+    let asked = leave(&mut cluster, leader, client, &(healthy + 1).to_string());
+    cluster.finish_all();
+    let expected = [(asked, ErrorCode::NewConfigNoQuorum)];
+    assert_eq!(cluster.replies(leader, client), expected);
+}

@@ -631,14 +631,21 @@ impl Leader {
         self.hears_quorum_from(Stage::Synchronised, common, now)
     }
 
-    /// Whether a quorum has been heard within the last three intervals of pings. Learners count from `stage` on.
+    /// Whether a server that has this leader's data has been heard lately.
+    pub fn hears(&self, server: ServerId, common: &Common, now: Time) -> bool {
+        self.hears_from(Stage::Synchronised, server, common, now)
+    }
+
     fn hears_quorum_from(&self, stage: Stage, common: &Common, now: Time) -> bool {
-        let least = now.before(common.silence().min(common.ping_interval() * 3));
-        let is_heard = |server| {
-            let mut links = self.links.values().filter(|it| it.stage >= stage);
-            server == common.me || links.any(|it| it.server == Some(server) && it.heard_at >= least)
-        };
+        let is_heard = |server| self.hears_from(stage, server, common, now);
         common.members.committed().quorum.is_quorum(is_heard)
+    }
+
+    /// Whether a server has been heard within the last three intervals of pings. Learners count from `stage` on.
+    fn hears_from(&self, stage: Stage, server: ServerId, common: &Common, now: Time) -> bool {
+        let least = now.before(common.silence().min(common.ping_interval() * 3));
+        let mut links = self.links.values().filter(|it| it.stage >= stage);
+        server == common.me || links.any(|it| it.server == Some(server) && it.heard_at >= least)
     }
 
     /// Counts the living voters at once if a quorum has been silent. The others are about to elect another leader.

@@ -43,6 +43,11 @@ impl Peer {
         matches!(&self.role, Role::Leading(leader) if leader.hears_quorum(&self.common, now))
     }
 
+    /// Whether this server leads, and has lately heard `server`, or is that server.
+    pub fn hears(&self, server: ServerId, now: Time) -> bool {
+        matches!(&self.role, Role::Leading(leader) if leader.hears(server, &self.common, now))
+    }
+
     /// Whether this server leads only until a proposed reconfiguration is committed. Later proposals would reach no learner.
     pub fn hands_over(&self) -> bool {
         matches!(&self.role, Role::Leading(leader) if leader.hands_over(&self.common))
