@@ -38,15 +38,23 @@ impl Node {
     }
 
     /// Whether the running snapshot should be finished soon, even if clients notice. That is so if learners
-    /// wait for the next one, or if no client is served before they have this one.
+    /// wait for the next one, or if no client is served or no write is committed before they have this one.
     pub fn is_snapshot_urgent(&self) -> bool {
         match self.snapshot_for_learners {
             ForLearners::No => false,
             ForLearners::Wanted => true,
             ForLearners::Running => {
-                self.service != Service::Open || self.peer.keeps_learner_waiting()
+                self.service != Service::Open
+                    || self.peer.keeps_learner_waiting()
+                    || self.lacks_quorum()
             }
         }
+    }
+
+    /// Whether this server leads, and the voters that are up to date are no quorum.
+    fn lacks_quorum(&self) -> bool {
+        let quorum = &self.peer.members().committed().quorum;
+        self.peer.leads() && !quorum.is_quorum(|server| self.peer.is_in_sync(server))
     }
 
     /// Whether the running snapshot may be given up. Nobody has asked for it, and learners wait for a

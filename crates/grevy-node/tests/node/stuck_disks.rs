@@ -179,3 +179,22 @@ fn servers_whose_disks_all_take_seconds_elect_a_leader() {
         (0..5).filter(|at| it.serves(*at)).count() == 4
     });
 }
+
+#[test]
+fn a_snapshot_for_learners_becomes_urgent_when_too_few_voters_are_up_to_date() {
+    let (mut cluster, [leader, follower, away]) = started(|it| it.always_snapshot = true);
+    cluster.kill(away);
+    open(&mut cluster, follower);
+    cluster.finish_all();
+    cluster.stuck.insert(leader);
+    cluster.start(away);
+    let waits = |it: &Cluster| it.node(leader).learners_wait_for_snapshot();
+    cluster.run_within("the voter waits", TICK, waits);
+    // A learner that has got nothing yet makes the snapshot urgent by itself.
+    cluster.kill(away);
+    cluster.finish_all();
+    assert!(!cluster.node(leader).is_snapshot_urgent());
+    cluster.kill(follower);
+    cluster.finish_all();
+    assert!(cluster.node(leader).is_snapshot_urgent());
+}
