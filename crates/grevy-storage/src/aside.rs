@@ -42,6 +42,8 @@ const MAX_WAIT: i64 = 10_000;
 /// The most bytes of transactions that are read to judge them. More than that counts as
 /// acknowledged.
 const MAX_TAIL: u64 = 64 << 20;
+/// The most bytes of logs that are copied before a short cut: three files with the usual `preAllocSize`. The server's clients wait meanwhile.
+const MAX_LOGS_AT_CUT: u64 = 192 << 20;
 
 /// Held while copies are made or deleted. An unfinished copy looks like the remains of a crash to another thread.
 static CHANGING: Mutex<()> = Mutex::new(());
@@ -127,20 +129,26 @@ impl Store {
     /// # Errors
     /// If the disk fails or is full. The data itself is unchanged.
     pub fn set_aside(&self, now: i64, max_bytes: u64) -> Result<CopyOutcome, DiskError> {
-        self.copy_to(&HISTORIES, now, max_bytes)
+        self.copy_to(&HISTORIES, now, max_bytes, u64::MAX)
     }
 
     /// Like [`Self::set_aside`], before a few transactions are removed that probably no client was
-    /// told of. Such a copy replaces only the oldest one of its kind.
+    /// told of. Such a copy replaces only the oldest one of its kind. Long logs are [too large](CopyOutcome::TooLarge) for it.
     ///
     /// # Errors
     /// If the disk fails or is full. The data itself is unchanged.
     pub fn set_cut_aside(&self, now: i64, max_bytes: u64) -> Result<CopyOutcome, DiskError> {
-        self.copy_to(&LAST_CUTS, now, max_bytes)
+        self.copy_to(&LAST_CUTS, now, max_bytes, MAX_LOGS_AT_CUT)
     }
 
     /// Copies the newest state to the folder of these `names` that has no copy or the oldest one.
-    fn copy_to(&self, names: &[&str], now: i64, max_bytes: u64) -> Result<CopyOutcome, DiskError> {
+    fn copy_to(
+        &self,
+        names: &[&str],
+        now: i64,
+        max_bytes: u64,
+        max_logs: u64,
+    ) -> Result<CopyOutcome, DiskError> {
         let _changing = CHANGING.lock().unwrap_or_else(PoisonError::into_inner);
         let disk = &**self.disk();
         let sources = self.newest_state()?;
@@ -148,7 +156,8 @@ impl Store {
             return Ok(CopyOutcome::Nothing);
         }
         let needed = sources.iter().map(|source| source.len).sum();
-        if needed > max_bytes {
+        let logs = sources.iter().filter(|it| it.name.starts_with("log."));
+        if needed > max_bytes || logs.map(|it| it.len).sum::<u64>() > max_logs {
             return Ok(CopyOutcome::TooLarge(needed));
         }
         let parent = folder(self.dirs());

@@ -3,6 +3,7 @@
 use crate::support::*;
 use grevy_proto::{Epoch, Zxid};
 use grevy_storage::aside::{self, CopyOutcome};
+use grevy_storage::disk::{Disk as _, OpenMode};
 use grevy_storage::testing::MemDisk;
 use grevy_storage::{Compression, Dirs, Store};
 use std::path::{Path, PathBuf};
@@ -155,6 +156,23 @@ fn a_copy_before_a_short_cut_replaces_only_the_oldest_of_its_kind() {
     }
     assert_eq!(last_of(&disk, places[0].clone()), next);
     assert_eq!(last_of(&disk, place(1)), model.last());
+}
+
+#[test]
+fn long_logs_are_not_copied_before_a_short_cut() {
+    let disk = filled(9);
+    let (opened, _) = open(&disk).unwrap();
+    let mut paths = disk.files().into_iter().map(|(path, _)| path);
+    let is_log = |path: &PathBuf| {
+        path.file_name()
+            .is_some_and(|it| it.as_encoded_bytes().starts_with(b"log."))
+    };
+    let log = disk
+        .open(&paths.rfind(is_log).unwrap(), OpenMode::Write)
+        .unwrap();
+    log.set_len(200 << 20).unwrap();
+    let outcome = opened.store.set_cut_aside(1, u64::MAX).unwrap();
+    assert!(matches!(outcome, CopyOutcome::TooLarge(_)), "{outcome:?}");
 }
 
 #[test]

@@ -29,7 +29,12 @@ pub(super) fn before_truncation(
         ),
         Ok(CopyOutcome::Nothing) => {}
         // The transactions alone need little room.
-        Ok(CopyOutcome::TooLarge(_)) => return Ok(Replaced::Renamed),
+        Ok(CopyOutcome::TooLarge(bytes)) => {
+            info!(
+                "the transactions above {to} stay in a file whose name begins with grevy.apart, instead of a copy of all {bytes} bytes"
+            );
+            return Ok(Replaced::Renamed);
+        }
         Err(error) if error.is_full() => return Ok(Replaced::Renamed),
         Err(error) => return Err(error),
     }
