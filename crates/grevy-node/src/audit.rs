@@ -9,7 +9,7 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use grevy_proto::dialect::Recursive;
-use grevy_proto::multi::{MultiHeader, MultiOp, decode_multi};
+use grevy_proto::multi::{MultiHeader, MultiOp, MultiOps, decode_multi};
 use grevy_proto::request::{Create, CreateMode, Delete, SetAcl, SetData};
 use grevy_proto::txn::{CreateKind, Txn};
 use grevy_proto::{Acl, Decode, ErrorCode, Id, OpCode, Reader, SessionId, Stat};
@@ -63,6 +63,18 @@ impl LongMulti {
     pub fn changes(self) -> Vec<Audited> {
         let changes = self.request.changes(Some(&self.reply), Outcome::Failure);
         changes.collect()
+    }
+
+    /// Counts the changes, which is much quicker than listing them.
+    pub fn count(&self) -> usize {
+        if next_result(&mut Reader::new(&self.reply)).is_none() {
+            return 1;
+        }
+        let mut record = Reader::new(&self.request.record);
+        let parts = MultiOps::new(&mut record).map_while(Result::ok);
+        parts
+            .filter(|part| !matches!(part, MultiOp::Check(_) | MultiOp::Read(..)))
+            .count()
     }
 
     /// Returns about how many bytes of memory the multi takes until its changes are listed.
@@ -300,8 +312,7 @@ fn changes_of_multi(parts: &[MultiOp<'_>], reply: &[u8]) -> Option<Vec<Change>> 
     let mut reader = Reader::new(reply);
     let mut changes = Vec::new();
     for part in parts {
-        let header = MultiHeader::decode(&mut reader).ok()?;
-        let op = OpCode::from_wire(header.op)?;
+        let op = next_result(&mut reader)?;
         match part {
             MultiOp::Create(_, create)
             | MultiOp::CreateTtl(grevy_proto::request::CreateTtl { create, .. }) => {
@@ -322,9 +333,49 @@ fn changes_of_multi(parts: &[MultiOp<'_>], reply: &[u8]) -> Option<Vec<Change>> 
     Some(changes)
 }
 
+/// Reads the operation of the next result in a multi's reply. Returns `None` if the multi has failed.
+fn next_result(reply: &mut Reader<'_>) -> Option<OpCode> {
+    let header = MultiHeader::decode(reply).ok()?;
+    OpCode::from_wire(header.op).filter(|op| *op != OpCode::Error)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use grevy_proto::Encode as _;
+    use grevy_proto::multi::encode_multi;
+    use grevy_proto::request::Check;
+
+    #[test]
+    fn a_long_multi_counts_as_many_changes_as_it_lists() {
+        let (path, version) = (|| "/a".into(), -1);
+        let pair = |_| {
+            let (delete, check) = (
+                Delete {
+                    path: path(),
+                    version,
+                },
+                Check {
+                    path: path(),
+                    version,
+                },
+            );
+            [MultiOp::Delete(delete), MultiOp::Check(check)]
+        };
+        let mut record = Vec::new();
+        encode_multi(&(0..2000).flat_map(pair).collect::<Vec<_>>(), &mut record);
+        let done = [OpCode::Delete, OpCode::Check].map(|op| MultiHeader::result(op).to_bytes());
+        let failed = [MultiHeader::error(0).to_bytes(), 0i32.to_bytes()].concat();
+        for (reply, expected) in [(done.concat().repeat(2000), 2000), (failed.repeat(4000), 1)] {
+            let mut audit = Audit::default();
+            audit.ask(SessionId(1), &Arc::default(), OpCode::Multi, &record);
+            audit.answer(OpCode::Multi, ErrorCode::Ok, &reply);
+            let Some(Answered::Multi(multi)) = audit.take().pop() else {
+                panic!("the multi is long");
+            };
+            assert_eq!([multi.count(), multi.changes().len()], [expected; 2]);
+        }
+    }
 
     #[test]
     fn a_burst_of_writes_leaves_no_room_behind() {

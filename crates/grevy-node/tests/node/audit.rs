@@ -4,8 +4,8 @@ use crate::world::World;
 use grevy_node::NodeConfig;
 use grevy_node::audit::Outcome;
 use grevy_proto::multi::{MultiOp, encode_multi};
-use grevy_proto::request::SetData;
-use grevy_proto::{Encode, OpCode};
+use grevy_proto::request::{Check, Delete, RequestHeader, SetData};
+use grevy_proto::{Encode, OpCode, Xid};
 
 /// A multi that sets `/a` many times, and then the znode at `last`.
 struct Sets {
@@ -50,5 +50,44 @@ fn long_multis_are_audited_like_short_ones_and_in_order() {
         let audited = world.audited(client).into_iter();
         let audited = audited.map(|it| (it.change.operation, it.outcome));
         assert!(audited.eq(expected), "{count}");
+    }
+}
+
+#[test]
+fn a_failed_multi_is_one_failure_whatever_its_parts_are() {
+    let (path, version) = (|path: &'static str| path.into(), -1);
+    let delete = |it| {
+        MultiOp::Delete(Delete {
+            path: path(it),
+            version,
+        })
+    };
+    let check = |it| {
+        MultiOp::Check(Check {
+            path: path(it),
+            version,
+        })
+    };
+    for parts in [
+        vec![delete("/missing")],
+        vec![check("/missing")],
+        vec![delete("/a"), check("/missing")],
+    ] {
+        let mut world = World::with(NodeConfig {
+            audit: true,
+            ..NodeConfig::default()
+        });
+        let (client, _) = world.connect();
+        world.create(client, "/a", 0);
+        let (xid, op) = (Xid(7), OpCode::Multi.wire());
+        let mut frame = RequestHeader { xid, op }.to_bytes();
+        encode_multi(&parts, &mut frame);
+        world.frame(client, &frame);
+        world.sync();
+        let audited = world.audited(client).into_iter().skip(1);
+        let audited: Vec<_> = audited
+            .map(|it| (it.change.operation, it.outcome))
+            .collect();
+        assert_eq!(audited, [("multiOperation", Outcome::Failure)], "{parts:?}");
     }
 }

@@ -31,6 +31,16 @@ pub enum Item {
     Multi(Box<LongMulti>),
 }
 
+impl Item {
+    /// Number of lines.
+    fn count(&self) -> usize {
+        match self {
+            Self::Line(_) => 1,
+            Self::Multi(multi) => multi.count(),
+        }
+    }
+}
+
 /// The way to the thread that writes the lines.
 #[derive(Debug)]
 pub struct Queue {
@@ -88,8 +98,9 @@ impl Queue {
         };
         if let Err(items) = sent {
             self.waiting.memory.fetch_sub(memory, Ordering::Relaxed);
-            let count = lines(items).len() as u64;
-            self.waiting.lost.fetch_add(count, Ordering::Relaxed);
+            // The caller may have the tree locked, and must not list long multis.
+            let count: usize = items.iter().map(Item::count).sum();
+            self.waiting.lost.fetch_add(count as u64, Ordering::Relaxed);
         }
     }
 
