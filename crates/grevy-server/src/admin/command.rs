@@ -38,6 +38,8 @@ enum Run {
     Serving(fn(&Parts, &Query) -> Facts),
     /// Returns facts, even if the server does not serve.
     Always(fn(&Parts, &Query) -> Facts),
+    /// Like [`Run::Always`], for facts that may take long to add up.
+    Sum(fn(&Parts, &Query) -> Facts),
     /// Returns facts about all watches or ephemeral znodes, if the server serves.
     Report(fn(&Parts, &Query) -> Facts),
     /// Returns facts about all connections, if the server serves.
@@ -116,7 +118,7 @@ impl Command {
 
     /// Whether the command is refused while the server does not serve.
     pub fn needs_service(&self) -> bool {
-        !matches!(self.run, Run::Always(_))
+        !matches!(self.run, Run::Always(_) | Run::Sum(_))
     }
 }
 
@@ -160,10 +162,10 @@ pub const COMMANDS: &[Command] = &[
         .about("The leader's id and host; an error on a standalone server."),
     Command::always("limits", facts::limits)
         .about("Limits with their use, and which of them come near. Only in Grevy."),
-    Command::always("load", facts::load).about(
+    Command::new("load", Run::Sum(facts::load)).about(
         "The heaviest paths, sessions, addresses and operations of the last minute. Only in Grevy.",
     ),
-    Command::always("monitor", facts::monitor)
+    Command::new("monitor", Run::Sum(facts::monitor))
         .also(&["mntr"])
         .about("All metrics."),
     Command::serving("observer_connection_stat_reset", ensemble::reset_observers)
@@ -328,6 +330,11 @@ async fn run(admin: &Admin, command: &'static Command, request: Request, ids: Ve
         Run::Serving(look_up) | Run::Always(look_up) => {
             let parts = admin.parts().clone();
             apart(move || reply::facts(command.name, look_up(&parts, &query))).await
+        }
+        Run::Sum(look_up) => {
+            let parts = admin.parts().clone();
+            let answer = move || reply::facts(command.name, look_up(&parts, &query));
+            admin.0.sums.run(answer).await
         }
         Run::Report(look_up) | Run::Connections(look_up) => {
             // Monitoring asks for the connections, and must not wait for a report on a million watches.

@@ -14,6 +14,7 @@ mod facts;
 mod guard;
 mod health;
 mod http;
+mod line;
 mod page;
 mod prometheus;
 mod rate_limit;
@@ -42,6 +43,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 pub use command::{COMMANDS, Command};
 use http::Port;
+use line::Line;
 use rate_limit::RateLimiter;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -67,6 +69,8 @@ struct Inner {
     log_copies: reports::Reports,
     reports: reports::Reports,
     connection_reports: reports::Reports,
+    /// The line for answers with all metrics or with the load, which grow with quotas and paths.
+    sums: Line,
     /// The state of the API behind the page.
     desk: browse::Desk,
 }
@@ -86,6 +90,7 @@ impl Admin {
             log_copies: reports::Reports::default(),
             reports: reports::Reports::default(),
             connection_reports: reports::Reports::default(),
+            sums: Line::new(1),
             desk: browse::Desk::new(workers),
             parts,
         }))
@@ -215,7 +220,8 @@ async fn demand_tls(request: Request, next: Next) -> Response {
 }
 
 async fn metrics(State(admin): State<Admin>) -> Response {
-    let text = apart(move || prometheus::text(admin.parts())).await;
+    let parts = admin.parts().clone();
+    let text = admin.0.sums.run(move || prometheus::text(&parts)).await;
     ([(CONTENT_TYPE, prometheus::CONTENT_TYPE)], text).into_response()
 }
 

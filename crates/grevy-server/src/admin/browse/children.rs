@@ -4,7 +4,7 @@
 //! behind the page before. It does so in slices, between which others get the tree. The work for one
 //! answer is bounded, whatever the number of children.
 
-use super::super::{Admin, apart_in, reply};
+use super::super::{Admin, reply};
 use super::znode::metadata;
 use super::{Refused, Visitor};
 use crate::parts::Parts;
@@ -50,13 +50,14 @@ pub(super) async fn list(
     visitor: Visitor,
 ) -> Result<Response, Refused> {
     let (path, wanted) = (visitor.path()?, Wanted::read(&visitor)?);
-    let Ok(place) = admin.0.desk.lists.clone().acquire_owned().await else {
-        let text = "The server is stopping";
-        return Err(Refused(StatusCode::SERVICE_UNAVAILABLE, text.to_owned()));
+    let parts = admin.parts().clone();
+    let answer = move || {
+        Ok(reply::json(
+            StatusCode::OK,
+            &page(&parts, &visitor, &path, &wanted)?,
+        ))
     };
-    let here = admin.parts().clone();
-    let (_, facts) = apart_in(place, move || page(&here, &visitor, &path, &wanted)).await;
-    Ok(reply::json(StatusCode::OK, &facts?))
+    admin.0.desk.lists.run(answer).await
 }
 
 impl Wanted {

@@ -1,6 +1,6 @@
 //! The load of all servers together, as far as the visitor may see the paths.
 
-use super::super::{Admin, apart, reply};
+use super::super::{Admin, reply};
 use super::{Refused, Visitor};
 use crate::inspect::{ensemble, load};
 use crate::neighbours::load::{Told, ask_all};
@@ -25,8 +25,9 @@ pub(super) async fn show(
     State(admin): State<Admin>,
     visitor: Visitor,
 ) -> Result<Response, Refused> {
-    let facts = apart(move || together(&admin, &visitor)).await;
-    Ok(reply::json(StatusCode::OK, &Value::Object(facts)))
+    let line = admin.0.desk.for_loads.clone();
+    let answer = move || reply::json(StatusCode::OK, &Value::Object(together(&admin, &visitor)));
+    Ok(line.run(answer).await)
 }
 
 fn together(admin: &Admin, visitor: &Visitor) -> Map<String, Value> {

@@ -16,6 +16,7 @@ mod znode;
 
 use super::facts::Query;
 use super::http::Peer;
+use super::line::Line;
 use super::tls::Shown;
 use super::{Admin, apart, auth, guard, reply};
 use crate::clients::workers::Accepted;
@@ -40,6 +41,10 @@ use tokio::sync::mpsc::UnboundedSender;
 
 /// Long lists that may be read at the same time.
 const LISTS: usize = 2;
+/// Znodes that may be shown at the same time.
+const ZNODES: usize = 1;
+/// Visitors for whom other servers are asked at the same time. These mostly wait for the answers.
+const ASKING: usize = 8;
 /// Downloads of subtrees at the same time.
 const EXPORTS: usize = 2;
 /// Time for which the answers of other servers are used again.
@@ -51,7 +56,12 @@ const WATCHERS: usize = 16;
 pub(super) struct Desk {
     /// The threads that serve clients.
     workers: Vec<UnboundedSender<Accepted>>,
-    lists: Arc<Semaphore>,
+    lists: Line,
+    znodes: Line,
+    /// The lines for the state of the servers, for the places of sessions, and for the load. A silent server holds each of these up.
+    for_servers: Line,
+    for_owners: Line,
+    for_loads: Line,
     exports: Arc<Semaphore>,
     watchers: Arc<Semaphore>,
     /// The sessions at other servers.
@@ -65,7 +75,12 @@ impl Desk {
     pub(super) fn new(workers: Vec<UnboundedSender<Accepted>>) -> Self {
         Self {
             workers,
-            lists: Arc::new(Semaphore::new(LISTS)),
+            lists: Line::new(LISTS),
+            znodes: Line::new(ZNODES),
+            for_servers: Line::new(ASKING),
+            for_owners: Line::new(ASKING),
+            // All visitors wait for the same answers anyway.
+            for_loads: Line::new(1),
             exports: Arc::new(Semaphore::new(EXPORTS)),
             watchers: Arc::new(Semaphore::new(WATCHERS)),
             owners: Latest::default(),

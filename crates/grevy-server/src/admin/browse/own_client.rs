@@ -8,6 +8,7 @@ use crate::clients::client::Protocol;
 use crate::clients::workers::Accepted;
 use crate::parts::Parts;
 use axum::http::StatusCode;
+use bytes::{Buf as _, BytesMut};
 use grevy_proto::connect::{ConnectRequest, ConnectResponse};
 use grevy_proto::jute::frame;
 use grevy_proto::reply::ReplyHeader;
@@ -30,7 +31,7 @@ const PATIENCE: Duration = Duration::from_secs(15);
 pub(super) struct OwnClient {
     stream: TcpStream,
     /// Bytes that have come and are not handled.
-    received: Vec<u8>,
+    received: BytesMut,
     xid: i32,
     /// The timeout that the session got.
     pub(super) timeout: Duration,
@@ -79,7 +80,7 @@ impl OwnClient {
         }
         let mut client = Self {
             stream: near,
-            received: Vec::new(),
+            received: BytesMut::new(),
             xid: 0,
             timeout: SESSION,
         };
@@ -155,12 +156,14 @@ impl OwnClient {
 
     /// Waits for the next frame. Nothing is lost if the future is dropped.
     pub(super) async fn next(&mut self) -> io::Result<Vec<u8>> {
+        // One read may bring thousands of events, and the thread also runs the server's timers.
+        tokio::task::coop::consume_budget().await;
         loop {
             if let Some((len, rest)) = self.received.split_first_chunk::<4>() {
                 let len = usize::try_from(i32::from_be_bytes(*len)).map_err(io::Error::other)?;
                 if let Some(frame) = rest.get(..len) {
                     let frame = frame.to_vec();
-                    self.received.drain(..4 + len);
+                    self.received.advance(4 + len);
                     return Ok(frame);
                 }
             }
@@ -183,5 +186,29 @@ async fn pair() -> io::Result<(TcpStream, TcpStream)> {
             far.set_nodelay(true)?;
             return Ok((near, far));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn other_tasks_run_between_frames_that_came_together() {
+        const FRAMES: u32 = 1000;
+        let (stream, _far) = pair().await.unwrap();
+        let mut bytes = Vec::new();
+        (0..FRAMES).for_each(|number| frame(&mut bytes, |out| out.extend(number.to_be_bytes())));
+        let mut client = OwnClient {
+            stream,
+            received: bytes[..].into(),
+            xid: 0,
+            timeout: SESSION,
+        };
+        let other = tokio::spawn(async {});
+        for number in 0..FRAMES {
+            assert_eq!(client.next().await.unwrap(), number.to_be_bytes());
+        }
+        assert!(other.is_finished());
     }
 }

@@ -1,6 +1,6 @@
 //! Where the sessions that hold ephemeral znodes have their clients.
 
-use super::super::{Admin, apart, reply};
+use super::super::{Admin, reply};
 use super::{Latest, Refused, Visitor};
 use crate::inspect::ensemble;
 use crate::neighbours;
@@ -32,7 +32,8 @@ pub(super) async fn find(
     };
     let sessions: Option<Vec<_>> = list.split(',').take(MOST).map(read).collect();
     let sessions = sessions.ok_or_else(|| Refused::wrong("Add ?sessions=0x1,0x2"))?;
-    let facts = apart(move || {
+    let line = admin.0.desk.for_owners.clone();
+    let facts = line.run(move || {
         let known = &admin.0.desk.owners;
         let place = |session: &SessionId| {
             let place = here(admin.parts(), *session);

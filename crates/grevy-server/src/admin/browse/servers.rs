@@ -1,6 +1,6 @@
 //! The other servers of the ensemble, as they answer now.
 
-use super::super::{Admin, apart, reply};
+use super::super::{Admin, reply};
 use super::{Refused, Visitor};
 use crate::inspect::ensemble;
 use crate::neighbours::{address, ask_all};
@@ -13,7 +13,8 @@ use serde_json::{Value, json};
 
 /// Lists all members: the role and the lag of each that answers, and the reason why another does not.
 pub(super) async fn list(State(admin): State<Admin>, _: Visitor) -> Result<Response, Refused> {
-    let servers = apart(move || servers(admin.parts())).await;
+    let parts = admin.parts().clone();
+    let servers = admin.0.desk.for_servers.run(move || servers(&parts)).await;
     Ok(reply::json(StatusCode::OK, &json!({ "servers": servers })))
 }
 

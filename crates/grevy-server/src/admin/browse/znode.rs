@@ -1,6 +1,6 @@
 //! One znode: its data, metadata and access control list.
 
-use super::super::{Admin, apart, reply};
+use super::super::{Admin, reply};
 use super::{Refused, Visitor, check_data, shows_data};
 use crate::parts::Parts;
 use axum::extract::State;
@@ -25,8 +25,12 @@ pub(super) async fn show(
     visitor: Visitor,
 ) -> Result<Response, Refused> {
     let path = visitor.path()?;
-    let facts = apart(move || whole(admin.parts(), &visitor, &path)).await?;
-    Ok(reply::json(StatusCode::OK, &Value::Object(facts)))
+    let parts = admin.parts().clone();
+    let answer = move || {
+        let facts = whole(&parts, &visitor, &path)?;
+        Ok(reply::json(StatusCode::OK, &Value::Object(facts)))
+    };
+    admin.0.desk.znodes.run(answer).await
 }
 
 /// Sends the data as it is.
@@ -36,9 +40,10 @@ pub(super) async fn data(
 ) -> Result<Response, Refused> {
     let path = visitor.path()?;
     check_data(admin.parts())?;
-    let data = apart(move || {
-        let tree = admin.parts().tree.read();
-        let znode = visitor.read(admin.parts(), &tree, &path)?;
+    let parts = admin.parts().clone();
+    let data = admin.0.desk.znodes.run(move || {
+        let tree = parts.tree.read();
+        let znode = visitor.read(&parts, &tree, &path)?;
         Ok(znode.data().unwrap_or_default().to_vec())
     });
     let headers = [
