@@ -169,7 +169,11 @@ impl Connection {
     }
 
     async fn serve(mut self) {
-        let io = TokioIo::new(WriteTimeout::new(self.wire, self.idle));
+        let io = TokioIo::new(WriteTimeout::new(
+            self.wire,
+            self.idle,
+            self.crowded.clone(),
+        ));
         let serving = http1::Builder::new()
             .timer(TokioTimer::new())
             // The time also counts from the end of the previous request.

@@ -5,23 +5,29 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::{Sleep, sleep};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+/// The limit while a new connection waits for a place. That one may be a health check.
+const WHILE_CROWDED: Duration = Duration::from_secs(5);
 
 /// Fails a write if the peer accepts no data for too long.
-#[derive(Debug)]
 pub(super) struct WriteTimeout<S> {
     stream: S,
     limit: Duration,
+    /// Whether a new connection waits for a place.
+    crowded: watch::Receiver<bool>,
     /// The timer of a waiting write.
-    timer: Option<Pin<Box<Sleep>>>,
+    timer: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
 }
 
 impl<S> WriteTimeout<S> {
-    /// Creates a stream whose writes fail after `limit` without progress.
-    pub(super) fn new(stream: S, limit: Duration) -> Self {
+    /// Creates a stream whose writes fail after `limit` without progress, or sooner while the port is `crowded`.
+    pub(super) fn new(stream: S, limit: Duration, crowded: watch::Receiver<bool>) -> Self {
         Self {
             stream,
             limit,
+            crowded,
             timer: None,
         }
     }
@@ -36,13 +42,24 @@ impl<S> WriteTimeout<S> {
             self.timer = None;
             return polled;
         }
-        let limit = self.limit;
-        let timer = self.timer.get_or_insert_with(|| Box::pin(sleep(limit)));
+        let (limit, crowded) = (self.limit, &self.crowded);
+        let timer = self
+            .timer
+            .get_or_insert_with(|| Box::pin(time_out(limit, crowded.clone())));
         match timer.as_mut().poll(cx) {
             Poll::Ready(()) => Poll::Ready(Err(io::ErrorKind::TimedOut.into())),
             Poll::Pending => Poll::Pending,
         }
     }
+}
+
+/// Returns when a write has waited for too long.
+async fn time_out(limit: Duration, mut crowded: watch::Receiver<bool>) {
+    let is_in_the_way = async {
+        sleep(WHILE_CROWDED).await;
+        drop(crowded.wait_for(|is_crowded| *is_crowded).await);
+    };
+    let _ = timeout(limit, is_in_the_way).await;
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for WriteTimeout<S> {
@@ -99,7 +116,8 @@ mod tests {
     async fn a_write_without_progress_times_out() {
         let limit = Duration::from_secs(30);
         let (near, mut far) = tokio::io::duplex(4);
-        let mut stream = WriteTimeout::new(near, limit);
+        let (_port, crowded) = watch::channel(false);
+        let mut stream = WriteTimeout::new(near, limit, crowded);
         let start = Instant::now();
         stream.write_all(b"1234").await.unwrap();
         let reader = tokio::spawn(async move {
@@ -113,5 +131,21 @@ mod tests {
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
         assert_eq!(start.elapsed(), Duration::from_secs(20) + limit);
         drop(reader.await);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_write_without_progress_makes_way_for_a_new_connection() {
+        for (crowded_after, ends_after) in [(0, 5), (12, 12)] {
+            let ((near, _far), (port, crowded)) = (tokio::io::duplex(4), watch::channel(false));
+            let mut stream = WriteTimeout::new(near, Duration::from_secs(30), crowded);
+            let start = Instant::now();
+            let crowd = async {
+                sleep(Duration::from_secs(crowded_after)).await;
+                port.send_replace(true);
+            };
+            let (written, ()) = tokio::join!(stream.write_all(b"12345"), crowd);
+            assert_eq!(written.unwrap_err().kind(), io::ErrorKind::TimedOut);
+            assert_eq!(start.elapsed(), Duration::from_secs(ends_after));
+        }
     }
 }
