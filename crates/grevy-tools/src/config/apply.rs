@@ -94,7 +94,7 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
         return Ok(Exit::Done);
     }
     let baseline = difference.baseline.take();
-    let steps = plan(client, path, difference, acl)?;
+    let steps = plan(target, client, path, difference, acl)?;
     if arguments.dry_run {
         steps.try_out(client, HINTS)?;
         return Ok(Exit::Done);
@@ -144,7 +144,7 @@ pub fn set(arguments: &Set, out: &mut dyn Write) -> Result<Exit, Failure> {
         difference.write(target.is_json(), out)?;
     }
     if changed {
-        let steps = plan(client, path, difference, None)?;
+        let steps = plan(target, client, path, difference, None)?;
         match dry_run {
             true => steps.try_out(client, HINTS)?,
             false => steps.carry_out(client, HINTS, &mut || {})?,
@@ -159,12 +159,13 @@ pub fn set(arguments: &Set, out: &mut dyn Write) -> Result<Exit, Failure> {
 /// Plans the changes as one transaction, which fails if a znode's version has changed since it was
 /// read.
 fn plan(
+    target: &Target,
     client: &Client,
     top: &str,
     difference: Difference,
     acl: Option<&[Acl]>,
 ) -> Result<Steps, Failure> {
-    let mut plan = Plan::default();
+    let mut plan = Plan::on(target.route());
     if matches!(difference.changes.get(top), Some(Change::Create(_))) {
         plan_parents(client, top, &mut plan)?;
     }

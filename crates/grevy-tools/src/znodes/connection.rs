@@ -123,10 +123,22 @@ impl Target {
         Ok(connection)
     }
 
+    /// Returns the route to the servers of `--server`.
+    pub(crate) fn route(&self) -> Route {
+        self.session.route(&self.session.server)
+    }
+
     /// Returns true if the output is JSON.
     pub fn is_json(&self) -> bool {
         self.output.is_json()
     }
+}
+
+/// Facts about the way to the servers that matter for planned changes.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Route {
+    /// Length of the chroot, which requests have before each path.
+    pub chroot: usize,
 }
 
 /// Servers to wait for.
@@ -142,6 +154,13 @@ impl Session {
     /// The session timeout, and the time limit for connecting and for each request.
     pub fn patience(&self) -> Duration {
         Duration::from_millis(self.timeout)
+    }
+
+    /// Returns the route to these servers.
+    pub(crate) fn route(&self, servers: &str) -> Route {
+        Route {
+            chroot: ConnectString::parse(servers).map_or(0, |it| it.chroot.len()),
+        }
     }
 
     /// Opens a session with other servers. Error messages name `option`.

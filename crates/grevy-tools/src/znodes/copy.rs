@@ -68,7 +68,7 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
     interrupt::listen_for(hints.go_on)?;
     let client = &connection.client;
     let records = read(client, from, to, arguments.recursive)?;
-    let mut planned = Plan::default();
+    let mut planned = Plan::on(arguments.target.route());
     match arguments.parents {
         true => plan_parents(client, to, &mut planned)?,
         false => plan_parent(client, to, &mut planned)?,

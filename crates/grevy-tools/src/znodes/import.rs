@@ -87,7 +87,7 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
         ..arguments.existing.hints()
     };
     interrupt::listen_for(hints.go_on)?;
-    let mut planned = Plan::default();
+    let mut planned = Plan::on(arguments.target.route());
     let paths: Vec<&str> = records.iter().map(|record| &*record.path).collect();
     plan_all_parents(client, &paths, &mut planned)?;
     let written = plan(

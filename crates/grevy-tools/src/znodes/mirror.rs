@@ -183,7 +183,7 @@ fn mirror(
     servers_own.tell();
     let enter = |path: &str| servers_own.leaves(path);
     let mut there = znodes_there(destination, to)?;
-    let mut plan = Plan::default();
+    let mut plan = Plan::on(arguments.target.session.route(&arguments.to_server));
     if there.is_empty() {
         plan_parents(destination, to, &mut plan)?;
     }

@@ -1,5 +1,6 @@
 //! Collects changes of znodes, and puts them into an order that works.
 
+use super::connection::Route;
 use super::counters::{FAR, NEAR, Numbers, Parents, warn_if_late, warn_of_end};
 use super::steps::{Late, Step, Steps};
 use super::transaction::Node;
@@ -25,9 +26,18 @@ pub struct Plan {
     counters: HashMap<String, (u32, Option<u32>)>,
     /// Numbers in the names of children, by parent.
     numbers: HashMap<String, Numbers>,
+    route: Route,
 }
 
 impl Plan {
+    /// Starts a plan whose requests take this route.
+    pub(crate) fn on(route: Route) -> Self {
+        Self {
+            route,
+            ..Self::default()
+        }
+    }
+
     /// Deletes a znode of the given version, or -1 for any.
     pub fn delete(&mut self, path: String, version: i32) {
         self.deletes.push((path, version));
@@ -104,8 +114,9 @@ impl Plan {
         list.extend(creates.map(|(path, node)| Step::Create(path, node)));
         list.extend(self.sets);
         let exact = counts.iter().map(|count| count.step(count.exact));
-        let bytes: usize = list.iter().map(Step::weight).sum();
-        let fits = bytes + exact.clone().map(|step| step.weight()).sum::<usize>() <= MAX_BYTES;
+        let weight = |step: &Step| step.weight_on(self.route);
+        let bytes: usize = list.iter().map(weight).sum();
+        let fits = bytes + exact.clone().map(|step| weight(&step)).sum::<usize>() <= MAX_BYTES;
         // A single write is one transaction anyway. The server may have a larger jute.maxbuffer.
         let is_one = fits || (list.len() == 1 && counts.is_empty());
         if is_one {
@@ -118,7 +129,8 @@ impl Plan {
                 self.opened.remove(path);
             }
         }
-        Ok(Steps::new(list, self.late, is_one).opening(self.opened))
+        let steps = Steps::new(list, self.late, is_one);
+        Ok(steps.opening(self.opened).on(self.route))
     }
 
     /// Computes the missing creations for each parent whose counter is behind.

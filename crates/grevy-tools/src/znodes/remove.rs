@@ -170,7 +170,7 @@ fn plan(
     });
     found.map_err(|failure| interrupt::with_count(failure, 0, "deleted", AGAIN))?;
     drop(counted);
-    let mut plan = Plan::default();
+    let mut plan = Plan::on(arguments.target.route());
     for path in paths.into_iter().rev() {
         if arguments.dry_run {
             match arguments.target.is_json() {

@@ -67,7 +67,7 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
         let text = format!("{from} is too large for one transaction; use cp -r, then rm -r");
         Failure::new(Exit::Conflict, text)
     };
-    let mut plan = Plan::default();
+    let mut plan = Plan::on(arguments.target.route());
     match arguments.parents {
         true => plan_parents(client, to, &mut plan)?,
         false => plan_parent(client, to, &mut plan)?,

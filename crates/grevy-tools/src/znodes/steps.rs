@@ -1,7 +1,7 @@
 //! Makes planned changes in order: in one transaction, or in several. Before several transactions,
 //! the servers are asked whether they would accept all of them.
 
-use super::connection::join;
+use super::connection::{Route, join};
 use super::counters::Forecast;
 use super::narrow::{Narrowing, narrow, widen};
 use super::transaction::{Node, Write, commit};
@@ -73,6 +73,7 @@ pub struct Steps {
     /// True if znodes with new children, and their parents, are skipped.
     is_lenient: bool,
     child: Node,
+    route: Route,
 }
 
 /// Writes of a transaction, each with the index of its step.
@@ -96,8 +97,15 @@ impl Step {
 
     /// Size in a request, in bytes, with some room for a chroot.
     pub fn weight(&self) -> usize {
+        self.weight_on(Route::default())
+    }
+
+    /// Size in a request that takes this route, in bytes. Never less than the exact size.
+    pub(super) fn weight_on(&self, route: Route) -> usize {
         const FIXED: usize = 64;
-        let path = self.path().len();
+        /// The part of `FIXED` that is room for a chroot.
+        const ROOM: usize = 30;
+        let path = self.path().len() + route.chroot.saturating_sub(ROOM);
         let acl = |acl: &Acl| 12 + acl.id.scheme.len() + acl.id.id.len();
         match self {
             Self::Create(_, node) => {
@@ -131,12 +139,18 @@ impl Steps {
             is_one,
             is_lenient: false,
             child,
+            route: Route::default(),
         }
     }
 
     /// Adds existing parents of new znodes that are open by default, each with such a child.
     pub fn opening(self, opened: BTreeMap<String, String>) -> Self {
         Self { opened, ..self }
+    }
+
+    /// Sets the route that the requests take.
+    pub(super) fn on(self, route: Route) -> Self {
+        Self { route, ..self }
     }
 
     /// Splits the steps into several transactions, which skip znodes with new children. For
@@ -291,8 +305,8 @@ impl Steps {
         let (mut batch, mut bytes) = (Batch::new(), 0);
         while let Some(step) = self.list.get(from.at) {
             let weight = match step {
-                Step::Count(path, ..) => Step::Count(path.clone(), 1, false).weight(),
-                step => step.weight(),
+                Step::Count(path, ..) => Step::Count(path.clone(), 1, false).weight_on(self.route),
+                step => step.weight_on(self.route),
             };
             if !batch.is_empty() && (bytes + weight > most_bytes || batch.len() >= most_writes) {
                 break;

@@ -129,7 +129,7 @@ pub fn create(arguments: &Create, out: &mut dyn Write) -> Result<Exit, Failure> 
     let connection = arguments.target.connect()?;
     let client = &connection.client;
     let created = if arguments.parents && is_plain {
-        let mut plan = Plan::default();
+        let mut plan = Plan::on(arguments.target.route());
         plan_parents(client, path, &mut plan)?;
         plan.create(path.clone(), Some(data), acl);
         let steps = plan.arrange(Parents::None)?;
@@ -283,7 +283,7 @@ fn would_set(
         return Err(Failure::refused(ErrorCode::NoNode, path));
     }
     require_version(*version, now.as_ref().map(|stat| stat.version), path)?;
-    let mut plan = Plan::default();
+    let mut plan = Plan::on(arguments.target.route());
     match now.is_none() {
         true => plan.create(path.clone(), Some(data), vec![Acl::OPEN]),
         false => plan.set(path.clone(), Some(data), *version),
@@ -357,7 +357,7 @@ pub fn set_acl(arguments: &SetAcl, out: &mut dyn Write) -> Result<Exit, Failure>
     }
     let changed = paths.len();
     if arguments.recursive || arguments.dry_run {
-        let mut plan = Plan::default();
+        let mut plan = Plan::on(arguments.target.route());
         for path in &paths {
             plan.set_acl(path.clone(), acl.to_vec());
         }

@@ -18,4 +18,5 @@ mod readers;
 mod recipes;
 mod test_server;
 mod tls;
+mod trials;
 mod znodes;

@@ -1,0 +1,44 @@
+//! Tests changes near the size limit of requests, and beside other clients and lost connections.
+
+use crate::test_server::{TestServer, finish_with};
+
+/// Imports znodes without data.
+fn create(server: &TestServer, paths: impl IntoIterator<Item = String>) {
+    let line = |path| format!("{{\"path\":\"{path}\"}}\n");
+    let file: String = paths.into_iter().map(line).collect();
+    let (code, _, err) = finish_with(server.command(&["import"]), &file);
+    assert_eq!(code, 0, "{err}");
+}
+
+/// Lists a znode and so many children, in the order of their names.
+fn family(top: &str, children: usize) -> Vec<String> {
+    let children = (0..children).map(|n| format!("{top}/{n:04}"));
+    [top.to_owned()].into_iter().chain(children).collect()
+}
+
+#[test]
+fn long_chroot_counts_towards_the_size_of_a_transaction() {
+    let server = TestServer::new("trials-chroot");
+    let chroot = format!("/{}", "c".repeat(10_000));
+    server.ok(&["create", &chroot]);
+    create(&server, family(&format!("{chroot}/a"), 120));
+    let inside = format!("{}{chroot}", server.address);
+    let run = |words: &[&str]| server.run(&[words, &["--server", &inside]].concat());
+    let folder = server.directory.join("folder");
+    std::fs::create_dir(&folder).unwrap();
+    for n in 0..120 {
+        std::fs::write(folder.join(n.to_string()), "x").unwrap();
+    }
+    let from = format!("{chroot}/a");
+    let codes = [
+        run(&["cp", "-r", "/a", "/copy"]).0,
+        server
+            .run(&["mirror", &from, "/mirror", "--to-server", &inside])
+            .0,
+        run(&["mv", "/a", "/moved"]).0,
+        run(&["config", "apply", "/applied", folder.to_str().unwrap()]).0,
+        run(&["rm", "-r", "/a"]).0,
+    ];
+    assert_eq!(codes, [0, 0, 4, 4, 0]);
+    assert_eq!(run(&["ls"]).1, "copy\nmirror\n");
+}
