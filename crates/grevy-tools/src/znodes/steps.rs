@@ -106,11 +106,8 @@ impl Step {
         /// The part of `FIXED` that is room for a chroot.
         const ROOM: usize = 30;
         let path = self.path().len() + route.chroot.saturating_sub(ROOM);
-        let acl = |acl: &Acl| 12 + acl.id.scheme.len() + acl.id.id.len();
         match self {
-            Self::Create(_, node) => {
-                FIXED + path + self.data() + node.acl.iter().map(acl).sum::<usize>()
-            }
+            Self::Create(_, node) => FIXED + path + self.data() + node.acl_size(),
             Self::Set(..) | Self::Delete(..) => FIXED + path + self.data(),
             Self::Count(_, by, _) => (2 * (FIXED + path)).saturating_mul(*by as usize),
         }
@@ -166,6 +163,11 @@ impl Steps {
     /// The steps that can be part of a transaction.
     pub fn list(&self) -> &[Step] {
         &self.list
+    }
+
+    /// The route that the requests take.
+    pub(super) fn route(&self) -> Route {
+        self.route
     }
 
     /// Number of steps.

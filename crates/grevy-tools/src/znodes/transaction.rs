@@ -1,5 +1,6 @@
 //! Writes that are made together or not at all.
 
+use super::connection::Route;
 use grevy_client::blocking::Client;
 use grevy_client::{Acl, CreateOptions, Error, Transaction};
 
@@ -10,6 +11,14 @@ pub struct Node {
     pub data: Option<Vec<u8>>,
     /// The access control list.
     pub acl: Vec<Acl>,
+}
+
+impl Node {
+    /// Size of the entries of the access control list in a request, in bytes.
+    pub(super) fn acl_size(&self) -> usize {
+        let size = |acl: &Acl| 12 + acl.id.scheme.len() + acl.id.id.len();
+        self.acl.iter().map(size).sum()
+    }
 }
 
 /// A write that is part of a transaction.
@@ -35,6 +44,41 @@ impl<'a> Write<'a> {
             | Self::SetData(path, ..)
             | Self::Check(path, _) => path,
         }
+    }
+
+    /// Returns this write with another path.
+    pub fn at(&self, path: &'a str) -> Self {
+        match *self {
+            Self::Create(_, node) => Self::Create(path, node),
+            Self::Delete(_, version) => Self::Delete(path, version),
+            Self::SetData(_, data, version) => Self::SetData(path, data, version),
+            Self::Check(_, version) => Self::Check(path, version),
+        }
+    }
+
+    /// The data to write; empty if there is none.
+    pub fn data(&self) -> &'a [u8] {
+        match self {
+            Self::Create(_, node) => node.data.as_deref().unwrap_or_default(),
+            Self::SetData(_, data, _) => data,
+            Self::Delete(..) | Self::Check(..) => &[],
+        }
+    }
+
+    /// Exact size in a request that takes this route, in bytes.
+    pub(super) fn size(&self, route: Route) -> usize {
+        /// A header, the length of the path, and a version or flags.
+        const FIXED: usize = 9 + 4 + 4;
+        let path = match self.path() {
+            "/" => route.chroot.max(1),
+            path => route.chroot + path.len(),
+        };
+        let rest = match self {
+            Self::Create(_, node) => 4 + 4 + node.acl_size(),
+            Self::SetData(..) => 4,
+            Self::Delete(..) | Self::Check(..) => 0,
+        };
+        FIXED + path + rest + self.data().len()
     }
 }
 

@@ -3,7 +3,9 @@
 //! Each request ends with a check that always fails. If the changes before it are not allowed, the
 //! request fails with their error instead.
 
+use super::connection::{Route, join};
 use super::narrow::{Narrowing, between};
+use super::plan::MAX_BYTES;
 use super::steps::{ATTEMPTS, Batch, Hints, Late, Position, Step, Steps};
 use super::transaction::{Node, Write, commit};
 use super::walk::WINDOW;
@@ -11,7 +13,7 @@ use crate::exit::{At, Exit, Failure, parent};
 use crate::interrupt;
 use grevy_client::blocking::Client;
 use grevy_client::{Acl, Error, ErrorCode, perms};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 /// No znode has this version.
 const NO_VERSION: i32 = i32::MIN;
@@ -31,10 +33,10 @@ pub fn steps(client: &Client, steps: &Steps, hints: Hints) -> Result<(), Failure
         let full = relatives.full(&batch, first);
         let (alone, together): (Batch<'_>, Batch<'_>) =
             batch.into_iter().partition(|(at, _)| full.contains(at));
-        let missing = relatives.missing(steps.list(), &together, first);
-        one(client, steps, &missing, &together, hints)?;
+        let stage = relatives.stage(steps, &together, first);
+        one(client, steps, &stage, &together, hints)?;
         for delete in alone {
-            match one(client, steps, &[], &[delete], hints) {
+            match one(client, steps, &Stage::default(), &[delete], hints) {
                 // Servers check for children last, so everything else is allowed.
                 Err(Refusal { error, .. }) if error.is(ErrorCode::NotEmpty) => {}
                 tried => tried?,
@@ -60,17 +62,34 @@ impl From<Refusal> for Failure {
 fn one(
     client: &Client,
     steps: &Steps,
-    parents: &[(String, Node)],
+    stage: &Stage<'_>,
     batch: &[(usize, Write<'_>)],
     hints: Hints,
 ) -> Result<(), Refusal> {
     let Some(&(first, _)) = batch.first() else {
         return Ok(());
     };
-    let parents = parents.iter();
+    let parents = stage.parents.iter();
     let parents = parents.map(|(path, node)| (None, Write::Create(path, node)));
-    let changes = batch.iter().map(|(at, write)| (Some(*at), write.clone()));
+    let changes = batch.iter().map(|(at, write)| {
+        let moved = stage.moved.get(write.path());
+        (Some(*at), moved.map_or(write.clone(), |to| write.at(to)))
+    });
     let mut all: Vec<_> = parents.chain(changes).chain([(None, NEVER)]).collect();
+    let (node, data);
+    if let Some(resized) = resized(batch, &all, steps.route()) {
+        match &mut all[stage.parents.len()].1 {
+            Write::Create(_, real) => {
+                node = with_data(real, Some(resized));
+                *real = &node;
+            }
+            Write::SetData(_, real, _) => {
+                data = resized;
+                *real = &data;
+            }
+            Write::Delete(..) | Write::Check(..) => {}
+        }
+    }
     let mut left_out = HashSet::new();
     for attempt in 1.. {
         let writes: Vec<_> = all.iter().map(|(_, write)| write.clone()).collect();
@@ -103,6 +122,30 @@ fn one(
         return Err(Refusal { error, failure });
     }
     Ok(())
+}
+
+/// Returns other data for the trial of a single large write. The trial is then as large as the real
+/// request, so servers refuse the size of both or of neither.
+fn resized(
+    batch: &[(usize, Write<'_>)],
+    trial: &[(Option<usize>, Write<'_>)],
+    route: Route,
+) -> Option<Vec<u8>> {
+    let [(_, write)] = batch else {
+        return None;
+    };
+    let real = write.size(route);
+    let tried: usize = trial.iter().map(|(_, write)| write.size(route)).sum();
+    (real.max(tried) > MAX_BYTES).then(|| {
+        let mut data = write.data().to_vec();
+        data.resize((data.len() + real.max(MAX_BYTES)).saturating_sub(tried), 0);
+        data
+    })
+}
+
+fn with_data(node: &Node, data: Option<Vec<u8>>) -> Node {
+    let acl = node.acl.clone();
+    Node { data, acl }
 }
 
 /// Tries changes that cannot be part of a transaction. The permission to replace a list depends
@@ -217,10 +260,29 @@ fn refused(error: &Error, path: &str) -> Failure {
     }
 }
 
+/// Replaces the effect of earlier transactions in the trial of a later one.
+#[derive(Default)]
+struct Stage<'a> {
+    /// Znodes to create first, without their data.
+    parents: Vec<(String, Node)>,
+    /// Shorter paths for the trial, by the real paths.
+    moved: HashMap<&'a str, String>,
+}
+
+impl Stage<'_> {
+    /// Returns the path of a znode below the place that its parent has in the trial.
+    fn place(&self, path: &str) -> String {
+        match (self.moved.get(parent(path)), path.rsplit_once('/')) {
+            (Some(above), Some((_, name))) => join(above, name),
+            _ => path.to_owned(),
+        }
+    }
+}
+
 /// Finds steps that depend on each other.
 struct Relatives<'a> {
-    /// Steps that create znodes, by path.
-    created: HashMap<&'a str, usize>,
+    /// For each step, the step that creates the parent of its znode.
+    above: Vec<Option<usize>>,
     /// First step that deletes a child, by the parent's path.
     emptied: HashMap<&'a str, usize>,
 }
@@ -228,14 +290,16 @@ struct Relatives<'a> {
 impl<'a> Relatives<'a> {
     fn of(list: &'a [Step]) -> Self {
         let (mut created, mut emptied) = (HashMap::new(), HashMap::new());
+        let mut above = Vec::with_capacity(list.len());
         for (at, step) in list.iter().enumerate() {
+            above.push(created.get(parent(step.path())).copied());
             match step {
                 Step::Create(path, _) => drop(created.insert(path.as_str(), at)),
                 Step::Delete(path, _) => drop(emptied.entry(parent(path)).or_insert(at)),
                 Step::Set(..) | Step::Count(..) => {}
             }
         }
-        Self { created, emptied }
+        Self { above, emptied }
     }
 
     /// Finds deletions in the transaction from `first` on whose znodes still have descendants in a
@@ -255,25 +319,51 @@ impl<'a> Relatives<'a> {
         full
     }
 
-    /// Lists the parents that the transactions before `first` create, without their data.
-    fn missing(&self, list: &[Step], batch: &Batch<'_>, first: usize) -> Vec<(String, Node)> {
-        let mut missing = BTreeMap::new();
-        for (_, write) in batch {
-            let mut path = write.path();
-            while path != "/" {
-                path = parent(path);
-                let Some(&at) = self.created.get(path).filter(|&&at| at < first) else {
-                    continue;
-                };
-                if let Step::Create(path, node) = &list[at] {
-                    let node = Node {
-                        data: None,
-                        ..node.clone()
-                    };
-                    missing.insert(at, (path.clone(), node));
-                }
+    /// Finds the ancestors that the transactions before `first` create.
+    ///
+    /// If they do not fit into the request, only the direct parents stay, and move up to shorter
+    /// paths. Permissions depend only on the parent, and earlier trials have covered the ancestors.
+    fn stage(&self, steps: &'a Steps, batch: &Batch<'a>, first: usize) -> Stage<'a> {
+        let earlier = |at: usize| self.above[at].filter(|&above| above < first);
+        let direct: BTreeSet<_> = batch.iter().filter_map(|(at, _)| earlier(*at)).collect();
+        let mut all = direct.clone();
+        for &at in &direct {
+            let mut next = earlier(at);
+            while let Some(at) = next.filter(|&at| all.insert(at)) {
+                next = earlier(at);
             }
         }
-        missing.into_values().collect()
+        let ancestors = all.iter().filter_map(|&at| match &steps.list()[at] {
+            Step::Create(path, node) => Some((at, path, node)),
+            _ => None,
+        });
+        let bare = |write: &Write<'_>| write.size(steps.route()) - write.data().len();
+        let before = ancestors.clone();
+        let before = before.map(|(_, path, node)| bare(&Write::Create(path, node)));
+        let own = batch.iter().map(|(_, write)| match batch.len() {
+            // The data of a single write is cut to fit.
+            1 => bare(write),
+            _ => write.size(steps.route()),
+        });
+        let fits = before.chain(own).sum::<usize>() <= MAX_BYTES;
+        let (mut stage, mut free) = (Stage::default(), None);
+        // Subtrees are created one after another, so these ancestors are a single chain.
+        for (at, path, node) in ancestors {
+            let place = free.take().unwrap_or_else(|| stage.place(path));
+            if !fits && !direct.contains(&at) {
+                free = Some(place);
+                continue;
+            }
+            if place != *path {
+                stage.moved.insert(path, place.clone());
+            }
+            stage.parents.push((place, with_data(node, None)));
+        }
+        if !stage.moved.is_empty() {
+            for (_, write) in batch {
+                stage.moved.insert(write.path(), stage.place(write.path()));
+            }
+        }
+        stage
     }
 }
