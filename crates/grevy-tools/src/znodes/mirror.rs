@@ -249,7 +249,7 @@ fn mirror(
             plan.delete(path, -1);
         }
     }
-    let steps = plan.arrange(arguments.counters.which())?;
+    let steps = plan.arrange(arguments.counters.which())?.divisible();
     if arguments.dry_run {
         steps.try_out(destination, HINTS)?;
     } else {

@@ -40,10 +40,11 @@ Examples:
   grevy rm -r /app/old /app/older
 
 With -r, the whole subtree is deleted, or nothing. More than about 900 KiB of paths need several
-transactions; before the first one, the servers are asked whether they would accept all of them. If
-other clients keep creating znodes there, as many znodes as possible are deleted and the exit code
-is 4: run the command again. If a PATH cannot be deleted, a message is printed and the next one is
-tried; the exit code is that of the first failure.")]
+transactions; before the first one, the servers are asked whether they would accept all of them. The
+same holds while other clients keep deleting znodes there. If other clients keep creating znodes
+there, as many znodes as possible are deleted and the exit code is 4: run the command again. If a
+PATH cannot be deleted, a message is printed and the next one is tried; the exit code is that of the
+first failure.")]
 pub struct Arguments {
     /// The znodes to delete.
     #[arg(required = true, value_name = "PATH", value_parser = znode_path)]
@@ -119,7 +120,7 @@ fn remove_all(
             Err(failure) if failure.exit == Exit::NoNode && deleted > 0 => return Ok(deleted),
             plan => plan?,
         };
-        let mut steps = plan.arrange(Parents::None)?;
+        let mut steps = plan.arrange(Parents::None)?.divisible();
         if arguments.dry_run {
             steps.try_out(client, HINTS)?;
             return Ok(0);

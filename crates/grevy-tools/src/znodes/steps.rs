@@ -20,8 +20,10 @@ use std::time::Instant;
 /// between.
 const BATCH_BYTES: usize = 256 << 10;
 const BATCH_WRITES: usize = 2000;
-/// Attempts at a transaction. Each attempt leaves out one more optional step that failed.
+/// Attempts at a transaction. Each attempt leaves out more optional steps that fail.
 pub const ATTEMPTS: usize = 100;
+/// Attempts after which a transaction is halved, if other clients keep deleting its znodes.
+const BEFORE_HALVING: usize = 3;
 /// Number of refused counters after which all optional counters are left out.
 const MAX_REFUSED: usize = 10;
 /// Name of the child that is created and deleted to raise a counter.
@@ -72,12 +74,29 @@ pub struct Steps {
     is_one: bool,
     /// True if znodes with new children, and their parents, are skipped.
     is_lenient: bool,
+    /// True if a transaction may be halved while other clients delete its znodes.
+    is_divisible: bool,
     child: Node,
     route: Route,
 }
 
 /// Writes of a transaction, each with the index of its step.
 pub type Batch<'a> = Vec<(usize, Write<'a>)>;
+
+/// The outcome of a transaction that the servers do not refuse.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Sent {
+    Accepted,
+    /// Other clients delete its znodes faster than it can be sent again. It had no effect.
+    Overtaken,
+}
+
+/// The reaction to a failed attempt at a transaction.
+pub(super) enum Next {
+    Repeat,
+    Halve,
+    Fail,
+}
 
 impl Step {
     /// A step that raises the counter of `parent`.
@@ -135,6 +154,7 @@ impl Steps {
             opened: BTreeMap::new(),
             is_one,
             is_lenient: false,
+            is_divisible: false,
             child,
             route: Route::default(),
         }
@@ -156,6 +176,14 @@ impl Steps {
         Self {
             is_one: false,
             is_lenient: true,
+            ..self
+        }
+    }
+
+    /// Allows smaller transactions while other clients keep deleting the same znodes.
+    pub(super) fn divisible(self) -> Self {
+        Self {
+            is_divisible: true,
             ..self
         }
     }
@@ -237,11 +265,13 @@ impl Steps {
             Step::Count(_, by, _) => *by,
             _ => 0,
         }));
+        let (mut is_tried, mut narrowed) = (!self.is_one, 0);
         while from.at < self.list.len() {
-            let done = from.at;
+            let (start, done) = (from, from.at);
             let batch = self.batch(&mut from, false);
-            let upto = |at: usize| narrowings.partition_point(|one| one.first < at);
-            let (before, now) = (upto(done), upto(from.at));
+            let upto = narrowings.partition_point(|one| one.first < from.at);
+            let (before, now) = (narrowed, upto.max(narrowed));
+            narrowed = now;
             let stopped = |failure: Failure, written: usize| {
                 let failure = self.stopped(failure, done, hints);
                 widen(client, &narrowings[..now], written, failure)
@@ -253,11 +283,19 @@ impl Steps {
             let counted = batch.iter().filter(|(at, _)| is_count(*at)).count() / 2;
             let begun = Instant::now();
             let sent = self.send(client, &batch, hints, &mut left_out);
-            sent.map_err(|failure| match failure.exit {
+            let sent = sent.map_err(|failure| match failure.exit {
                 // The servers may have written all of it.
                 Exit::SessionLost => stopped(failure, from.at),
                 _ => stopped(failure, done),
             })?;
+            if sent == Sent::Overtaken {
+                // One transaction becomes several, which need a trial.
+                if !std::mem::replace(&mut is_tried, true) {
+                    trial::steps(client, self, hints).map_err(|failure| stopped(failure, done))?;
+                }
+                from = start.halved(&batch);
+                continue;
+            }
             forecast.tell(counted, begun.elapsed());
             let made = (done..from.at).filter(|at| !left_out.contains(at));
             made.for_each(|_| step());
@@ -304,6 +342,8 @@ impl Steps {
             true => (usize::MAX, usize::MAX),
             false => (BATCH_BYTES, BATCH_WRITES),
         };
+        let most_writes = from.most.unwrap_or(usize::MAX).min(most_writes);
+        from.most = from.most.and_then(|most| most.checked_mul(2));
         let (mut batch, mut bytes) = (Batch::new(), 0);
         while let Some(step) = self.list.get(from.at) {
             let weight = match step {
@@ -317,10 +357,7 @@ impl Steps {
             self.write(from.at, &mut batch);
             from.counted += 1;
             if is_trial || !matches!(step, Step::Count(_, by, _) if from.counted < *by) {
-                *from = Position {
-                    at: from.at + 1,
-                    counted: 0,
-                };
+                (from.at, from.counted) = (from.at + 1, 0);
             }
         }
         batch
@@ -349,7 +386,7 @@ impl Steps {
         batch: &Batch<'_>,
         hints: Hints,
         left_out: &mut HashSet<usize>,
-    ) -> Result<(), Failure> {
+    ) -> Result<Sent, Failure> {
         for attempt in 1.. {
             let (places, writes): (Vec<_>, Vec<_>) = batch
                 .iter()
@@ -357,17 +394,62 @@ impl Steps {
                 .cloned()
                 .unzip();
             if writes.is_empty() {
-                return Ok(());
+                break;
             }
             let Err((at, error)) = commit(client, &writes) else {
-                return Ok(());
+                break;
             };
             let place = places.get(at).copied().unwrap_or(batch[0].0);
-            if attempt == ATTEMPTS || !self.leave_out(place, &error, left_out) {
-                return Err(self.failure(place, &error, hints));
+            match self.recover(client, batch, (place, &error), attempt, left_out) {
+                Next::Repeat => {}
+                Next::Halve => return Ok(Sent::Overtaken),
+                Next::Fail => return Err(self.failure(place, &error, hints)),
             }
         }
-        Ok(())
+        Ok(Sent::Accepted)
+    }
+
+    /// Decides how to go on after a step of a transaction has failed, and adds to `left_out`.
+    pub(super) fn recover(
+        &self,
+        client: &Client,
+        batch: &[(usize, Write<'_>)],
+        (at, error): (usize, &Error),
+        attempt: usize,
+        left_out: &mut HashSet<usize>,
+    ) -> Next {
+        if !self.leave_out(at, error, left_out) {
+            return Next::Fail;
+        }
+        if error.is(ErrorCode::NoNode) {
+            if self.is_divisible && attempt >= BEFORE_HALVING && batch.len() > 1 {
+                return Next::Halve;
+            }
+            // Servers name only the first znode that is gone.
+            left_out.extend(self.gone(client, batch, left_out));
+        }
+        match attempt < ATTEMPTS {
+            true => Next::Repeat,
+            false => Next::Fail,
+        }
+    }
+
+    /// Finds more deletions of any version whose znodes are already gone.
+    fn gone(
+        &self,
+        client: &Client,
+        batch: &[(usize, Write<'_>)],
+        known: &HashSet<usize>,
+    ) -> Vec<usize> {
+        let requests = batch.iter().filter_map(|&(at, _)| match &self.list[at] {
+            Step::Delete(path, -1) if !known.contains(&at) => Some((at, client.exists(path))),
+            _ => None,
+        });
+        pipelined(requests, WINDOW)
+            // The next attempt reports a lost connection.
+            .take_while(|(_, stat)| matches!(stat, Ok(_) | Err(Error::Server { .. })))
+            .filter_map(|(at, stat)| matches!(stat, Ok(None)).then_some(at))
+            .collect()
     }
 
     /// Leaves out a failed step if it is optional: a counter, or the deletion of a znode that is
@@ -457,4 +539,14 @@ pub struct Position {
     pub at: usize,
     /// Number of children that this step has already created, if it raises a counter.
     counted: u32,
+    /// Most writes of the next transaction, after one was halved. Doubles with each transaction.
+    most: Option<usize>,
+}
+
+impl Position {
+    /// Limits the transaction at this position to half of `batch`.
+    pub(super) fn halved(self, batch: &[(usize, Write<'_>)]) -> Self {
+        let most = Some(batch.len() / 2);
+        Self { most, ..self }
+    }
 }

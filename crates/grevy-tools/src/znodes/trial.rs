@@ -6,7 +6,7 @@
 use super::connection::{Route, join};
 use super::narrow::{Narrowing, between};
 use super::plan::MAX_BYTES;
-use super::steps::{ATTEMPTS, Batch, Hints, Late, Position, Step, Steps};
+use super::steps::{Batch, Hints, Late, Next, Position, Sent, Step, Steps};
 use super::transaction::{Node, Write, commit};
 use super::walk::WINDOW;
 use crate::exit::{At, Exit, Failure, parent};
@@ -26,7 +26,7 @@ pub fn steps(client: &Client, steps: &Steps, hints: Hints) -> Result<(), Failure
     let mut from = Position::default();
     while from.at < steps.list().len() {
         interrupt::check()?;
-        let first = from.at;
+        let (start, first) = (from, from.at);
         let batch = steps.batch(&mut from, true);
         // Deletions of znodes whose children an earlier transaction deletes. In a trial, these
         // children still exist.
@@ -34,12 +34,15 @@ pub fn steps(client: &Client, steps: &Steps, hints: Hints) -> Result<(), Failure
         let (alone, together): (Batch<'_>, Batch<'_>) =
             batch.into_iter().partition(|(at, _)| full.contains(at));
         let stage = relatives.stage(steps, &together, first);
-        one(client, steps, &stage, &together, hints)?;
+        if one(client, steps, &stage, &together, hints)? == Sent::Overtaken {
+            from = start.halved(&together);
+            continue;
+        }
         for delete in alone {
             match one(client, steps, &Stage::default(), &[delete], hints) {
                 // Servers check for children last, so everything else is allowed.
                 Err(Refusal { error, .. }) if error.is(ErrorCode::NotEmpty) => {}
-                tried => tried?,
+                tried => drop(tried?),
             }
         }
     }
@@ -65,9 +68,9 @@ fn one(
     stage: &Stage<'_>,
     batch: &[(usize, Write<'_>)],
     hints: Hints,
-) -> Result<(), Refusal> {
+) -> Result<Sent, Refusal> {
     let Some(&(first, _)) = batch.first() else {
-        return Ok(());
+        return Ok(Sent::Accepted);
     };
     let parents = stage.parents.iter();
     let parents = parents.map(|(path, node)| (None, Write::Create(path, node)));
@@ -95,7 +98,7 @@ fn one(
         let writes: Vec<_> = all.iter().map(|(_, write)| write.clone()).collect();
         let (at, error) = match commit(client, &writes) {
             // Only the final check failed, so the servers would accept all changes before it.
-            Err((at, _)) if at + 1 == all.len() => return Ok(()),
+            Err((at, _)) if at + 1 == all.len() => break,
             Err(refused) => refused,
             Ok(()) => {
                 let code = ErrorCode::SystemError;
@@ -108,12 +111,15 @@ fn one(
         };
         // An answer without the index of a write is about the whole request.
         let (place, write) = all.get(at).unwrap_or(&all[0]);
-        if let Some(place) = *place
-            && attempt < ATTEMPTS
-            && steps.leave_out(place, &error, &mut left_out)
-        {
-            all.retain(|(place, _)| place.is_none_or(|place| !left_out.contains(&place)));
-            continue;
+        let next =
+            place.map(|at| steps.recover(client, batch, (at, &error), attempt, &mut left_out));
+        match next {
+            Some(Next::Repeat) => {
+                all.retain(|(place, _)| place.is_none_or(|place| !left_out.contains(&place)));
+                continue;
+            }
+            Some(Next::Halve) => return Ok(Sent::Overtaken),
+            Some(Next::Fail) | None => {}
         }
         let failure = match (place, &error) {
             (None, Error::Transaction { .. }) => Failure::request(&error, write.path()),
@@ -121,7 +127,7 @@ fn one(
         };
         return Err(Refusal { error, failure });
     }
-    Ok(())
+    Ok(Sent::Accepted)
 }
 
 /// Returns other data for the trial of a single large write. The trial is then as large as the real

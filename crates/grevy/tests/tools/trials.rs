@@ -1,6 +1,9 @@
 //! Tests changes near the size limit of requests, and beside other clients and lost connections.
 
-use crate::test_server::{TestServer, finish_with};
+use crate::test_server::{TestServer, finish, finish_with, grevy};
+use std::io::{self, Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::thread;
 
 /// Imports znodes without data.
 fn create(server: &TestServer, paths: impl IntoIterator<Item = String>) {
@@ -84,4 +87,78 @@ fn largest_data_is_imported_and_one_more_byte_changes_nothing() {
         assert_eq!((code, &*server.ok(&["ls"])), expected, "{err}");
     }
     assert_eq!(server.ok(&["get", "/v/app/config/blob"]).len(), most);
+}
+
+/// Passes requests on to a server, and returns its own address. Calls `before` with the type of each
+/// request, and closes the connection instead if that returns false.
+fn relay(server: &TestServer, mut before: impl FnMut(u8) -> bool + Send + 'static) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let target = server.address.clone();
+    let mut serve = move |mut client: TcpStream| -> io::Result<()> {
+        let mut server = TcpStream::connect(&target)?;
+        client.set_nodelay(true).and(server.set_nodelay(true))?;
+        let (mut from, mut to) = (server.try_clone()?, client.try_clone()?);
+        thread::spawn(move || io::copy(&mut from, &mut to));
+        for number in 0.. {
+            let mut length = [0; 4];
+            client.read_exact(&mut length)?;
+            let mut frame = vec![0; u32::from_be_bytes(length) as usize];
+            client.read_exact(&mut frame)?;
+            // The first frame opens the session, and has no type.
+            if number > 0 && !before(frame[7]) {
+                break;
+            }
+            server.write_all(&[&length[..], &frame].concat())?;
+        }
+        client.shutdown(Shutdown::Both)
+    };
+    thread::spawn(move || listener.incoming().flatten().for_each(|it| drop(serve(it))));
+    address
+}
+
+/// Type of the request for a transaction.
+const MULTI: u8 = 14;
+
+/// Creates a queue, and returns a relay that deletes the next element before each transaction.
+fn consumed_queue(server: &TestServer, top: &str, elements: usize) -> String {
+    let paths = family(top, elements);
+    create(server, paths.clone());
+    let (mut paths, address) = (paths.into_iter().skip(1), server.address.clone());
+    relay(server, move |request| {
+        if request == MULTI
+            && let Some(path) = paths.next()
+        {
+            finish(grevy(&["rm", &path, "--server", &address]));
+        }
+        true
+    })
+}
+
+#[test]
+fn rm_beside_a_consumer_deletes_most_elements_itself() {
+    let server = TestServer::new("trials-consumer-rm");
+    let relay = consumed_queue(&server, "/q", 600);
+    let out = server.ok(&["rm", "-r", "/q", "--server", &relay, "--output", "json"]);
+    let out: serde_json::Value = serde_json::from_str(&out).unwrap();
+    assert!(out["deleted"].as_u64() > Some(300), "{out}");
+    assert_eq!(server.ok(&["ls"]), "zookeeper\n");
+}
+
+#[test]
+fn mirror_beside_a_consumer_deletes_everything_or_nothing() {
+    let server = TestServer::new("trials-consumer-mirror");
+    server.ok(&["create", "/from/new", "--parents"]);
+    server.ok(&["create", "/to"]);
+    let relay = consumed_queue(&server, "/to/q", 600);
+    let mirror = ["mirror", "/from", "/to", "--delete", "--to-server", &relay];
+    // The last change is refused.
+    server.ok(&["set", "/from", "other"]);
+    server.ok(&["setAcl", "/to", "world:anyone:cdra"]);
+    let (code, _, err) = server.run(&mirror);
+    assert_eq!(code, 5, "{err}");
+    server.ok(&["stat", "/to/q/0599"]);
+    server.ok(&["setAcl", "/to", "world:anyone:cdrwa"]);
+    server.ok(&mirror);
+    assert_eq!(server.ok(&["ls", "/to"]), "new\n");
 }
