@@ -139,6 +139,8 @@ impl Target {
 pub(crate) struct Route {
     /// Length of the chroot, which requests have before each path.
     pub chroot: usize,
+    /// Time in which a trial is sent again after a lost connection.
+    pub patience: Duration,
 }
 
 /// Servers to wait for.
@@ -160,6 +162,7 @@ impl Session {
     pub(crate) fn route(&self, servers: &str) -> Route {
         Route {
             chroot: ConnectString::parse(servers).map_or(0, |it| it.chroot.len()),
+            patience: self.patience(),
         }
     }
 

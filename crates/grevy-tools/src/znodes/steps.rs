@@ -228,7 +228,7 @@ impl Steps {
         is_all: bool,
     ) -> Result<Vec<Narrowing>, Failure> {
         trial::opened(client, &self.opened)?;
-        let mut narrowings = trial::late(client, &self.late, &self.content(), hints)?;
+        let mut narrowings = trial::late(client, self.route, &self.late, &self.content(), hints)?;
         narrowings.sort_by_key(|one| one.first);
         if is_all || !narrowings.is_empty() {
             trial::steps(client, self, hints)?;

@@ -9,11 +9,12 @@ use super::plan::MAX_BYTES;
 use super::steps::{Batch, Hints, Late, Next, Position, Sent, Step, Steps};
 use super::transaction::{Node, Write, commit};
 use super::walk::WINDOW;
-use crate::exit::{At, Exit, Failure, parent};
+use crate::exit::{At, Exit, Failure, USUAL_MAX, parent};
 use crate::interrupt;
 use grevy_client::blocking::Client;
 use grevy_client::{Acl, Error, ErrorCode, perms};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::time::Instant;
 
 /// No znode has this version.
 const NO_VERSION: i32 = i32::MIN;
@@ -94,12 +95,19 @@ fn one(
         }
     }
     let mut left_out = HashSet::new();
+    let is_large = batch
+        .iter()
+        .any(|(_, write)| write.data().len() > USUAL_MAX);
+    // Servers refuse a request that is too large by closing the connection, each time.
+    let repeats = if is_large { 1 } else { usize::MAX };
     for attempt in 1.. {
         let writes: Vec<_> = all.iter().map(|(_, write)| write.clone()).collect();
-        let (at, error) = match commit(client, &writes) {
+        let send = || commit(client, &writes).map_err(|(_, error)| error);
+        let (at, error) = match repeated(steps.route(), repeats, send) {
             // Only the final check failed, so the servers would accept all changes before it.
-            Err((at, _)) if at + 1 == all.len() => break,
-            Err(refused) => refused,
+            Err(Error::Transaction { index, .. }) if index + 1 == all.len() => break,
+            Err(error @ Error::Transaction { index, .. }) => (index, error),
+            Err(error) => (0, error),
             Ok(()) => {
                 let code = ErrorCode::SystemError;
                 let error = Error::Transaction { index: 0, code };
@@ -125,9 +133,39 @@ fn one(
             (None, Error::Transaction { .. }) => Failure::request(&error, write.path()),
             (place, _) => steps.failure(place.unwrap_or(first), &error, hints),
         };
+        let failure = match is_large && failure.exit == Exit::Refused {
+            true => failure,
+            false => unanswered(&error, steps.list()[first].path()).unwrap_or(failure),
+        };
         return Err(Refusal { error, failure });
     }
     Ok(Sent::Accepted)
+}
+
+/// Sends a trial, and repeats it after a lost connection until the time is over. That is safe,
+/// because a trial has no effect. Each request waits for a new connection by itself.
+fn repeated<T>(route: Route, most: usize, send: impl Fn() -> Result<T, Error>) -> Result<T, Error> {
+    let begun = Instant::now();
+    for _ in 0..most {
+        match send() {
+            Err(Error::OutcomeUnknown { .. }) if begun.elapsed() < route.patience => {}
+            answer => return answer,
+        }
+    }
+    send()
+}
+
+/// Describes a trial that got no answer. Returns `None` for other errors.
+fn unanswered(error: &Error, path: &str) -> Option<Failure> {
+    let (Error::OutcomeUnknown { reason, .. } | Error::ConnectionLoss { reason, .. }) = error
+    else {
+        return None;
+    };
+    let text = format!(
+        "{path}: {reason}; nothing was changed in this trial; check the servers and their logs, \
+         then run the command again"
+    );
+    Some(Failure::new(Exit::NoServer, text))
 }
 
 /// Returns other data for the trial of a single large write. The trial is then as large as the real
@@ -157,8 +195,9 @@ fn with_data(node: &Node, data: Option<Vec<u8>>) -> Node {
 /// Tries changes that cannot be part of a transaction. The permission to replace a list depends
 /// only on the old and the new list, so each pair is tried once. Returns the lists that have to be
 /// narrower while `content` is written: the first such step for each path.
-pub fn late(
+pub(super) fn late(
     client: &Client,
+    route: Route,
     late: &[Late],
     content: &HashMap<&str, usize>,
     hints: Hints,
@@ -194,7 +233,8 @@ pub fn late(
             if !tried.insert((key(&now), key(acl))) {
                 continue;
             }
-            match client.set_acl(path, acl, Some(NO_VERSION)).wait() {
+            let send = || client.set_acl(path, acl, Some(NO_VERSION)).wait();
+            match repeated(route, usize::MAX, send) {
                 Err(error) if error.is(ErrorCode::BadVersion) => {}
                 Err(error) => return Err(refused(&error, path)),
                 Ok(_) => {
@@ -262,7 +302,7 @@ fn refused(error: &Error, path: &str) -> Failure {
                  with an identity that has the permission a there"
             ),
         ),
-        false => Failure::request(error, path),
+        false => unanswered(error, path).unwrap_or_else(|| Failure::request(error, path)),
     }
 }
 

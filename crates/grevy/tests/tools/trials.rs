@@ -162,3 +162,32 @@ fn mirror_beside_a_consumer_deletes_everything_or_nothing() {
     server.ok(&mirror);
     assert_eq!(server.ok(&["ls", "/to"]), "new\n");
 }
+
+/// Type of the request that replaces an access control list.
+const SET_ACL: u8 = 7;
+
+#[test]
+fn trial_is_sent_again_after_a_lost_connection() {
+    let server = TestServer::new("trials-again");
+    server.ok(&["create", "/a"]);
+    for (cut, words) in [
+        (MULTI, ["cp", "/a", "/b"]),
+        (SET_ACL, ["setAcl", "/a", "world:anyone:r"]),
+    ] {
+        let mut is_first = true;
+        let relay = relay(&server, move |request| {
+            request != cut || !std::mem::take(&mut is_first)
+        });
+        server.ok(&[&words[..], &["--dry-run", "--server", &relay]].concat());
+    }
+}
+
+#[test]
+fn trial_without_an_answer_says_that_nothing_was_changed() {
+    let server = TestServer::new("trials-unanswered");
+    server.ok(&["create", "/a"]);
+    let relay = relay(&server, |request| request != MULTI);
+    let more = ["--dry-run", "--timeout", "2000", "--server", &relay];
+    let (code, _, err) = server.run(&[&["cp", "/a", "/b"][..], &more].concat());
+    assert!(code == 6 && err.contains("nothing was changed"), "{err}");
+}
