@@ -10,7 +10,8 @@ use std::io::{self, Write};
 pub struct Sizes {
     root: String,
     depth: usize,
-    sums: BTreeMap<String, Sum>,
+    /// Sums without the subtrees that are shown below each path.
+    own: BTreeMap<String, Sum>,
 }
 
 /// Size of a subtree, including its top.
@@ -22,13 +23,20 @@ pub struct Sum {
     pub bytes: u64,
 }
 
+impl Sum {
+    fn add(&mut self, other: Self) {
+        self.znodes += other.znodes;
+        self.bytes += other.bytes;
+    }
+}
+
 impl Sizes {
     /// Starts to count the subtrees of `root`, including `root`.
     pub fn new(root: &str, depth: usize) -> Self {
         Self {
             root: root.to_owned(),
             depth,
-            sums: BTreeMap::new(),
+            own: BTreeMap::new(),
         }
     }
 
@@ -36,24 +44,27 @@ impl Sizes {
     pub fn add(&mut self, znode: &str, bytes: u64) {
         let deepest = levels(&self.root).saturating_add(self.depth);
         let end = znode.match_indices('/').nth(deepest);
-        let mut at = end.map_or(znode, |(end, _)| &znode[..end.max(1)]);
-        loop {
-            let sum = match self.sums.get_mut(at) {
-                Some(sum) => sum,
-                None => self.sums.entry(at.to_owned()).or_default(),
-            };
-            sum.znodes += 1;
-            sum.bytes += bytes;
-            match path::split(at) {
-                Some((parent, _)) if at != self.root => at = parent,
-                _ => return,
-            }
-        }
+        let shown = end.map_or(znode, |(end, _)| &znode[..end.max(1)]);
+        let sum = match self.own.get_mut(shown) {
+            Some(sum) => sum,
+            None => self.own.entry(shown.to_owned()).or_default(),
+        };
+        sum.add(Sum { znodes: 1, bytes });
     }
 
     /// Returns the sums by path.
     pub fn sums(&self) -> impl Iterator<Item = (&str, Sum)> {
-        self.sums.iter().map(|(path, sum)| (path.as_str(), *sum))
+        let own = self.own.iter().map(|(path, sum)| (path.as_str(), *sum));
+        let mut open: BTreeMap<_, _> = own.collect();
+        let mut sums = Vec::with_capacity(open.len());
+        // Paths sort after their parents, so the last sum is always complete.
+        while let Some((at, sum)) = open.pop_last() {
+            if let Some((parent, _)) = path::split(at).filter(|_| at != self.root) {
+                open.entry(parent).or_default().add(sum);
+            }
+            sums.push((at, sum));
+        }
+        sums.into_iter().rev()
     }
 
     /// Prints a table, or one JSON object per line.
@@ -102,6 +113,19 @@ mod tests {
              \x20          2             110  /a/b\n\
              \x20          1            1000  /a/d\n"
         );
+    }
+
+    #[test]
+    fn ancestors_get_their_sums_only_at_the_end() {
+        let mut sizes = Sizes::new("/", usize::MAX);
+        for path in ["/a/b/c", "/a-b", "/a/b/d"] {
+            sizes.add(path, 1);
+        }
+        // Visiting all ancestors for each znode would take cubic time in a deep chain.
+        assert_eq!(sizes.own.len(), 3);
+        let sums: Vec<_> = sizes.sums().map(|(path, sum)| (path, sum.znodes)).collect();
+        let above = [("/", 3), ("/a", 2), ("/a-b", 1), ("/a/b", 2)];
+        assert_eq!(sums, [&above[..], &[("/a/b/c", 1), ("/a/b/d", 1)]].concat());
     }
 
     #[test]
