@@ -18,6 +18,7 @@ use grevy_proto::request::{Create, CreateMode, CreateTtl, Delete, WatchOf};
 use grevy_proto::{Encode, Reader};
 use std::cell::Cell;
 use std::ops::ControlFlow;
+use std::slice::Chunks;
 use std::time::{Duration, Instant};
 
 /// Output of `version`: the compatible ZooKeeper release, and this program's version.
@@ -28,6 +29,9 @@ const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Number of batches that `deleteall` keeps in flight.
 const BATCHES_IN_FLIGHT: usize = 10;
+
+/// Number of requests for single znodes that a command on a subtree sends ahead.
+const WINDOW: usize = 128;
 
 /// Runs a command.
 pub fn run(command: &Command, session: &Session, console: &dyn Console) -> Result<(), CliError> {
@@ -86,7 +90,7 @@ pub fn run(command: &Command, session: &Session, console: &dyn Console) -> Resul
         }
         Command::Delete { path, version } => {
             check(path)?;
-            delete(client, path, *version)
+            delete(client, path, *version).at(path)
         }
         Command::DeleteAll { path, batch } => delete_all(client, path, *batch),
         Command::DelQuota { path, limit } => quota::delete(client, console, path, *limit),
@@ -331,8 +335,8 @@ fn create(
 }
 
 /// Deletes a znode of the given version, or -1 for any.
-fn delete(client: &Client, path: &str, version: i32) -> Result<(), CliError> {
-    let deleted = match path {
+fn delete(client: &Client, path: &str, version: i32) -> Result<(), Error> {
+    match path {
         // With a chroot, the client's root must not be deleted either, so the server's root is sent,
         // which it refuses.
         "/" => {
@@ -341,21 +345,14 @@ fn delete(client: &Client, path: &str, version: i32) -> Result<(), CliError> {
             client.send(OpCode::Delete, record).wait().map(drop)
         }
         _ => client.delete(path, Some(version)).wait(),
-    };
-    deleted.at(path)
+    }
 }
 
 /// Deletes a subtree, children before their parents: the reverse of the order in which they are
 /// found.
 fn delete_all(client: &Client, path: &str, batch: i32) -> Result<(), CliError> {
     check(path)?;
-    let mut tree = vec![path.to_owned()];
-    let mut listed = 0;
-    while let Some(parent) = tree.get(listed).cloned() {
-        let (children, _) = client.get_children(&parent).wait().at(&parent)?;
-        tree.extend(children.iter().map(|child| join(&parent, child)));
-        listed += 1;
-    }
+    let mut tree = subtree(client, path)?;
     // Nobody can delete this znode, and most others would be gone before its turn.
     if path == "/" && tree.iter().any(|path| path == "/zookeeper/config") {
         return Err(CliError::new(
@@ -365,29 +362,68 @@ fn delete_all(client: &Client, path: &str, batch: i32) -> Result<(), CliError> {
     tree.reverse();
     let Some(batch) = usize::try_from(batch).ok().filter(|batch| *batch > 0) else {
         for path in &tree {
-            delete(client, path, -1)?;
+            unless_gone(delete(client, path, -1)).at(path)?;
         }
         return Ok(());
     };
-    let is_whole = Cell::new(true);
-    let mut batches = tree.chunks(batch);
-    let requests = std::iter::from_fn(|| {
-        let paths = batches.next().filter(|_| is_whole.get())?;
-        let mut deletions = Transaction::new();
-        for path in paths {
-            deletions.delete(path, None);
+    // Java's program prints this too, but returns 0, which hides the failure from scripts.
+    let failure = |_| CliError::new("Failed to delete some node(s) in the subtree!");
+    delete_batches(client, tree.chunks(batch)).map_err(failure)
+}
+
+/// Lists a subtree level by level. Skips znodes that are deleted in the meantime, except the first.
+fn subtree(client: &Client, top: &str) -> Result<Vec<String>, CliError> {
+    let (mut tree, mut level) = (Vec::new(), vec![top.to_owned()]);
+    while !level.is_empty() {
+        let requests = std::mem::take(&mut level).into_iter().map(|path| {
+            let listed = client.get_children(&path);
+            (path, listed)
+        });
+        for (path, listed) in pipelined(requests, WINDOW) {
+            let (children, _) = match listed {
+                Err(error) if error.is(ErrorCode::NoNode) && path != top => continue,
+                listed => listed.at(&path)?,
+            };
+            level.extend(children.iter().map(|child| join(&path, child)));
+            tree.push(path);
         }
-        Some(((), client.multi(deletions)))
-    });
-    for ((), deleted) in pipelined(requests, BATCHES_IN_FLIGHT) {
-        is_whole.set(is_whole.get() && deleted.is_ok());
     }
-    match is_whole.get() {
-        true => Ok(()),
-        // Java's program prints this too, but returns 0, which hides the failure from scripts.
-        false => Err(CliError::new(
-            "Failed to delete some node(s) in the subtree!",
-        )),
+    Ok(tree)
+}
+
+/// Deletes each batch in one transaction, or znode by znode if one of its znodes is already gone.
+fn delete_batches(client: &Client, mut batches: Chunks<'_, String>) -> Result<(), Error> {
+    while batches.len() > 0 {
+        let is_whole = Cell::new(true);
+        let requests = std::iter::from_fn(|| {
+            let paths = is_whole.get().then(|| batches.next())??;
+            let mut deletions = Transaction::new();
+            for path in paths {
+                deletions.delete(path, None);
+            }
+            Some((paths, client.multi(deletions)))
+        });
+        let (mut first, mut left) = (Ok(()), Vec::new());
+        for (paths, deleted) in pipelined(requests, BATCHES_IN_FLIGHT) {
+            if let Err(error) = deleted {
+                is_whole.set(false);
+                first = first.and(Err(error));
+                left.extend(paths);
+            }
+        }
+        // Later batches may have failed only because of the first one.
+        unless_gone(first)?;
+        let requests = left.iter().map(|path| ((), client.delete(path, None)));
+        pipelined(requests, WINDOW).try_for_each(|((), deleted)| unless_gone(deleted))?;
+    }
+    Ok(())
+}
+
+/// Takes the deletion of a znode that is already gone for a success.
+fn unless_gone(deleted: Result<(), Error>) -> Result<(), Error> {
+    match deleted {
+        Err(error) if error.is(ErrorCode::NoNode) => Ok(()),
+        deleted => deleted,
     }
 }
 
@@ -464,9 +500,16 @@ pub fn visit(
     if see(path).is_break() {
         return Ok(());
     }
-    let mut stack = vec![path.to_owned()];
-    while let Some(parent) = stack.pop() {
-        let mut children = match reader.get_children(&parent).wait() {
+    let mut stack = vec![(path.to_owned(), None)];
+    loop {
+        // Asks ahead for the znodes whose turn comes next.
+        for (path, listed) in stack.iter_mut().rev().take(WINDOW) {
+            listed.get_or_insert_with(|| reader.get_children(path));
+        }
+        let Some((parent, Some(listed))) = stack.pop() else {
+            return Ok(());
+        };
+        let mut children = match listed.wait() {
             Err(error) if error.is(ErrorCode::NoNode) => continue,
             children => children.at(&parent)?.0,
         };
@@ -477,9 +520,8 @@ pub fn visit(
                 return Ok(());
             }
         }
-        stack.extend(children.into_iter().rev());
+        stack.extend(children.into_iter().rev().map(|child| (child, None)));
     }
-    Ok(())
 }
 
 /// Checks a path before it is sent.

@@ -8,21 +8,33 @@ use crate::testing::{PATIENCE, Peer, buffer, int, long, text};
 use std::net::TcpListener;
 use std::sync::Arc;
 
+const NO_NODE: i32 = -101;
+
 /// An expected request without its xid, and the answer: an error code and a record.
 type Exchange = (Vec<Vec<u8>>, i32, Vec<u8>);
 
 /// Runs a line. Returns stdout, stderr and the exit code.
 fn run(line: &str, exchanges: Vec<Exchange>) -> (String, String, u8) {
+    run_rounds(line, exchanges.into_iter().map(|one| vec![one]).collect())
+}
+
+/// Like [`run`]. The server answers the requests of a round only when it has all of them.
+fn run_rounds(line: &str, rounds: Vec<Vec<Exchange>>) -> (String, String, u8) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let server = std::thread::spawn(move || {
         let mut peer = Peer::accept(&listener);
         peer.frame();
         peer.accept_session();
-        for (xid, (request, err, record)) in (1..).zip(exchanges) {
-            let parts: Vec<_> = request.iter().map(Vec::as_slice).collect();
-            peer.expect(&[&[&int(xid)[..]], &parts[..]].concat());
-            peer.reply(xid, 1, err, &record);
+        let mut xids = 1..;
+        for round in rounds {
+            let round: Vec<_> = round.into_iter().zip(&mut xids).collect();
+            for ((request, ..), xid) in &round {
+                peer.expect(&[&int(*xid), &request.concat()]);
+            }
+            for ((_, err, record), xid) in &round {
+                peer.reply(*xid, 1, *err, record);
+            }
         }
         peer
     });
@@ -74,7 +86,6 @@ fn delete(path: &str, version: i32) -> Vec<Vec<u8>> {
 
 #[test]
 fn lines_become_requests_and_answers_become_text() {
-    const NO_NODE: i32 = -101;
     let empty_stat = crate::format::stat(&grevy_proto::Stat::default());
     let cases: Vec<(&str, Vec<Exchange>, &str, &str, u8)> = vec![
         (
@@ -98,10 +109,11 @@ fn lines_become_requests_and_answers_become_text() {
                 (read(4, "/"), 0, data(b"")),
                 (read(12, "/"), 0, names(&["b", "a"])),
                 (read(12, "/a"), 0, names(&["c"])),
+                (read(12, "/b"), 0, names(&["d"])),
                 (read(12, "/a/c"), NO_NODE, vec![]),
-                (read(12, "/b"), 0, names(&[])),
+                (read(12, "/b/d"), 0, names(&[])),
             ],
-            "/\n/a\n/b\n/a/c\n",
+            "/\n/a\n/b\n/a/c\n/b/d\n",
             "",
             0,
         ),
@@ -368,6 +380,75 @@ fn lines_become_requests_and_answers_become_text() {
         let seen = run(line, exchanges);
         assert_eq!(seen, (out.to_owned(), err.to_owned(), exit_code), "{line}");
     }
+}
+
+/// A transaction that deletes znodes. It fails at the first one, unless `code` is 0.
+fn deletions(paths: &[&str], code: i32) -> Exchange {
+    let header = |op: i32, err: i32| [int(op), vec![0], int(err)].concat();
+    let end = [int(-1), vec![1], int(-1)].concat();
+    let (mut request, mut results) = (vec![int(14)], Vec::new());
+    for (at, path) in paths.iter().enumerate() {
+        request.extend([header(2, -1), text(path), int(-1)]);
+        results.extend(match (code, at) {
+            (0, _) => header(2, 0),
+            (_, 0) => [header(-1, code), int(code)].concat(),
+            _ => [header(-1, -2), int(-2)].concat(),
+        });
+    }
+    request.push(end.clone());
+    (request, 0, [results, end].concat())
+}
+
+#[test]
+fn recursive_ls_asks_for_siblings_together() {
+    let rounds = vec![
+        vec![(read(4, "/a"), 0, data(b""))],
+        vec![(read(12, "/a"), 0, names(&["c", "b"]))],
+        vec![
+            (read(12, "/a/b"), 0, names(&[])),
+            (read(12, "/a/c"), 0, names(&[])),
+        ],
+    ];
+    let expected = ("/a\n/a/b\n/a/c\n".to_owned(), String::new(), 0);
+    assert_eq!(run_rounds("ls -R /a", rounds), expected);
+}
+
+#[test]
+fn deleteall_skips_znodes_that_others_have_deleted() {
+    const NOT_EMPTY: i32 = -111;
+    let listings = vec![
+        vec![(read(12, "/a"), 0, names(&["b", "c", "d"]))],
+        vec![
+            (read(12, "/a/b"), NO_NODE, vec![]),
+            (read(12, "/a/c"), 0, names(&[])),
+            (read(12, "/a/d"), 0, names(&[])),
+        ],
+    ];
+    let batches = vec![
+        deletions(&["/a/d", "/a/c"], NO_NODE),
+        deletions(&["/a"], NOT_EMPTY),
+    ];
+    let singles = |last: i32| {
+        vec![
+            (delete("/a/d", -1), NO_NODE, vec![]),
+            (delete("/a/c", -1), 0, vec![]),
+            (delete("/a", -1), last, vec![]),
+        ]
+    };
+    for (line, deleting, exit_code) in [
+        ("deleteall -b 2 /a", vec![batches.clone(), singles(0)], 0),
+        ("deleteall -b 2 /a", vec![batches, singles(NOT_EMPTY)], 1),
+        (
+            "deleteall -b 0 /a",
+            singles(0).chunks(1).map(Vec::from).collect(),
+            0,
+        ),
+    ] {
+        let (_, err, code) = run_rounds(line, [listings.clone(), deleting].concat());
+        assert_eq!(code, exit_code, "{line}: {err}");
+    }
+    let missing = run("deleteall /a", vec![(read(12, "/a"), NO_NODE, vec![])]);
+    assert_eq!(missing.2, 3);
 }
 
 #[test]
