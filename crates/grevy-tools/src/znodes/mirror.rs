@@ -249,7 +249,7 @@ fn mirror(
             plan.delete(path, -1);
         }
     }
-    let steps = plan.arrange(arguments.counters.which())?.divisible();
+    let steps = plan.arrange(arguments.counters.which())?;
     if arguments.dry_run {
         steps.try_out(destination, HINTS)?;
     } else {

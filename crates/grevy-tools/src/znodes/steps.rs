@@ -22,7 +22,7 @@ const BATCH_BYTES: usize = 256 << 10;
 const BATCH_WRITES: usize = 2000;
 /// Attempts at a transaction. Each attempt leaves out more optional steps that fail.
 pub const ATTEMPTS: usize = 100;
-/// Attempts after which a transaction is halved, if other clients keep deleting its znodes.
+/// Attempts after which one of several transactions is halved, if other clients keep deleting its znodes.
 const BEFORE_HALVING: usize = 3;
 /// Number of refused counters after which all optional counters are left out.
 const MAX_REFUSED: usize = 10;
@@ -74,7 +74,7 @@ pub struct Steps {
     is_one: bool,
     /// True if znodes with new children, and their parents, are skipped.
     is_lenient: bool,
-    /// True if a transaction may be halved while other clients delete its znodes.
+    /// True if even the only transaction may be halved, instead of failing after all attempts.
     is_divisible: bool,
     child: Node,
     route: Route,
@@ -180,7 +180,7 @@ impl Steps {
         }
     }
 
-    /// Allows smaller transactions while other clients keep deleting the same znodes.
+    /// Allows several transactions if other clients delete znodes before each attempt at the only one.
     pub(super) fn divisible(self) -> Self {
         Self {
             is_divisible: true,
@@ -422,7 +422,12 @@ impl Steps {
             return Next::Fail;
         }
         if error.is(ErrorCode::NoNode) {
-            if self.is_divisible && attempt >= BEFORE_HALVING && batch.len() > 1 {
+            let halves = match self.is_one && batch.len() >= self.list.len() {
+                // Users count on all or nothing.
+                true => self.is_divisible && attempt >= ATTEMPTS,
+                false => attempt >= BEFORE_HALVING,
+            };
+            if halves && batch.len() > 1 {
                 return Next::Halve;
             }
             // Servers name only the first znode that is gone.

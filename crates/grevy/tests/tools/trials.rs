@@ -150,17 +150,30 @@ fn mirror_beside_a_consumer_deletes_everything_or_nothing() {
     let server = TestServer::new("trials-consumer-mirror");
     server.ok(&["create", "/from/new", "--parents"]);
     server.ok(&["create", "/to"]);
-    let relay = consumed_queue(&server, "/to/q", 600);
+    // The long paths need several transactions.
+    let queue = format!("/to/{}", "q".repeat(2000));
+    let relay = consumed_queue(&server, &queue, 600);
     let mirror = ["mirror", "/from", "/to", "--delete", "--to-server", &relay];
     // The last change is refused.
     server.ok(&["set", "/from", "other"]);
     server.ok(&["setAcl", "/to", "world:anyone:cdra"]);
     let (code, _, err) = server.run(&mirror);
     assert_eq!(code, 5, "{err}");
-    server.ok(&["stat", "/to/q/0599"]);
+    server.ok(&["stat", &format!("{queue}/0599")]);
     server.ok(&["setAcl", "/to", "world:anyone:cdrwa"]);
     server.ok(&mirror);
     assert_eq!(server.ok(&["ls", "/to"]), "new\n");
+}
+
+#[test]
+fn a_small_mirror_beside_a_consumer_stays_one_transaction() {
+    let server = TestServer::new("trials-consumer-small");
+    server.ok(&["create", "/from/new", "--parents"]);
+    server.ok(&["create", "/to"]);
+    let relay = consumed_queue(&server, "/to/q", 200);
+    let (code, _, err) = server.run(&["mirror", "/from", "/to", "--delete", "--to-server", &relay]);
+    assert_eq!(code, 4, "{err}");
+    assert_eq!(server.ok(&["ls", "/to/q"]).lines().count(), 100);
 }
 
 /// Type of the request that replaces an access control list.
