@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 const FIRST: Duration = Duration::from_millis(50);
 /// The longest pause. A connection that ends sooner than this does not count as good.
 pub(super) const LONGEST: Duration = Duration::from_secs(3);
+/// The longest pause while the other server is out of reach. After a partition, no call tells that it is back.
+const OUT_OF_REACH: Duration = Duration::from_secs(1);
 /// Least time between two log lines about consecutive failures.
 const BETWEEN_LINES: Duration = Duration::from_secs(60);
 
@@ -23,6 +25,11 @@ impl Pauses {
         self.last = (self.last * 2).clamp(FIRST, LONGEST);
         self.taken += 1;
         self.last
+    }
+
+    /// Keeps the next pause short, because the other server was not reached. Such an attempt costs that server nothing.
+    pub(super) fn shorten(&mut self) {
+        self.last = self.last.min(OUT_OF_REACH / 2);
     }
 
     /// Number of pauses since the last good connection.
@@ -57,6 +64,17 @@ mod tests {
         assert_eq!(millis, [50, 100, 200, 400, 800, 1600, 3000, 3000]);
         pauses.reset();
         assert_eq!(pauses.next(), FIRST);
+    }
+
+    #[test]
+    fn pauses_stay_short_while_the_other_server_is_out_of_reach() {
+        let mut pauses = Pauses::default();
+        let mut next = |_| {
+            pauses.shorten();
+            pauses.next().as_millis()
+        };
+        assert_eq!([(); 7].map(&mut next), [50, 100, 200, 400, 800, 1000, 1000]);
+        assert_eq!(pauses.next().as_millis(), 2000);
     }
 
     #[test]

@@ -434,6 +434,7 @@ impl Peer {
             );
         }
         if !is_there(error) {
+            pauses.shorten();
             context.events.election_peer(self.server, false);
         }
     }
