@@ -11,6 +11,7 @@
 
 use crate::connection::ClientId;
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use grevy_proto::event::EventType;
@@ -70,7 +71,10 @@ pub struct Search {
     seekers: Vec<Seeker>,
     /// The first question whose time has not come yet.
     next: usize,
+    /// Only the watches that have missed the present transaction. Each change would visit all others in vain.
     watches: WatchTable,
+    /// The watchers in this table, each with the last transaction that it has missed.
+    ends: BTreeSet<(Zxid, u32)>,
     /// The last transaction that was taken.
     last: Option<Zxid>,
     room: usize,
@@ -105,12 +109,6 @@ impl Search {
     /// Begins a search for these questions. `hash_seed`: as for [`WatchTable::new`].
     pub fn new(mut asks: Vec<Ask>, hash_seed: u64) -> Self {
         asks.sort_by_key(|ask| ask.since);
-        let mut watches = WatchTable::new(hash_seed);
-        for (place, ask) in asks.iter().enumerate() {
-            for (path, mode) in &ask.watches {
-                watches.add(WatcherId(place as u32), path, *mode);
-            }
-        }
         let seekers = asks.into_iter().map(|ask| Seeker {
             ask,
             events: None,
@@ -119,7 +117,8 @@ impl Search {
         Self {
             seekers: seekers.collect(),
             next: 0,
-            watches,
+            watches: WatchTable::new(hash_seed),
+            ends: BTreeSet::new(),
             last: None,
             room: ALL_EVENTS,
         }
@@ -132,8 +131,8 @@ impl Search {
         (from, until.unwrap_or(Zxid::ZERO))
     }
 
-    /// Takes the next transaction of the log. Each must follow the one before.
-    pub fn take(&mut self, zxid: Zxid, entry: &[u8]) {
+    /// Sets the watches that have missed this transaction first, and removes those that have seen it.
+    fn reach(&mut self, zxid: Zxid) {
         while let Some(seeker) = self.seekers.get_mut(self.next)
             && seeker.ask.since < zxid
         {
@@ -141,10 +140,28 @@ impl Search {
             let since = seeker.ask.since;
             let is_told = self.last == Some(since) || zxid == since.next();
             seeker.events = is_told.then(Vec::new);
+            if is_told {
+                let place = self.next as u32;
+                for (path, mode) in &seeker.ask.watches {
+                    self.watches.add(WatcherId(place), path, *mode);
+                }
+                self.ends.insert((seeker.ask.until, place));
+            }
             self.next += 1;
         }
+        while let Some(&(until, place)) = self.ends.first()
+            && until < zxid
+        {
+            self.ends.pop_first();
+            self.watches.remove_watcher(WatcherId(place));
+        }
+    }
+
+    /// Takes the next transaction of the log. Each must follow the one before.
+    pub fn take(&mut self, zxid: Zxid, entry: &[u8]) {
+        self.reach(zxid);
         self.last = Some(zxid);
-        if self.next == 0 {
+        if self.ends.is_empty() {
             return;
         }
         let Ok(TxnEntry { txn, .. }) = TxnEntry::from_bytes(entry) else {
@@ -167,8 +184,7 @@ impl Search {
                 let Some(seeker) = seekers.get_mut(watcher.0 as usize) else {
                     return;
                 };
-                let is_missed = zxid > seeker.ask.since && zxid <= seeker.ask.until;
-                let Some(events) = seeker.events.as_mut().filter(|_| is_missed) else {
+                let Some(events) = &mut seeker.events else {
                     return;
                 };
                 let is_same = |event: &&Arc<PastEvent>| event.kind == kind;
@@ -283,6 +299,18 @@ mod tests {
         let mut all: Vec<_> = found.map(|found| (found.client.0, told(found))).collect();
         all.sort();
         all
+    }
+
+    #[test]
+    fn a_change_visits_only_the_clients_that_have_missed_it() {
+        let asks =
+            [(2, 4), (4, 8), (6, 7), (6, 7)].map(|(since, until)| ask(1, since, until, "/", 1000));
+        let mut search = Search::new(asks.into(), 1);
+        let watches = [5, 6, 7, 8].map(|zxid| {
+            search.take(Zxid(zxid), &entry(zxid, &set("/a")));
+            search.watches.count()
+        });
+        assert_eq!(watches, [1, 1, 3, 1]);
     }
 
     #[test]

@@ -10,8 +10,8 @@ use tracing::warn;
 
 /// Longest time for a search. Whoever needs more log than that reads anew, which is faster then.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// Records between two looks at the clock.
-const MANY: u32 = 64;
+/// Bytes of records between two looks at the clock.
+const MUCH: usize = 4096;
 
 /// The questions that wait for the next search.
 #[derive(Debug, Default)]
@@ -83,11 +83,13 @@ fn run(shared: &Shared) {
 fn search(shared: &Shared, mut search: Search) -> (Search, bool) {
     let (from, until) = search.range();
     let end = Instant::now() + PATIENCE;
-    let (mut records, mut is_late) = (0, false);
+    let (mut bytes, mut is_late) = (0, false);
     let visited = shared.store.visit_log(from, until, &mut |zxid, entry| {
         search.take(zxid, entry);
-        records += 1;
-        is_late = records % MANY == 0 && Instant::now() >= end;
+        bytes += entry.len();
+        if bytes >= MUCH {
+            (bytes, is_late) = (0, Instant::now() >= end);
+        }
         !is_late
     });
     if let Err(error) = visited {
