@@ -97,7 +97,8 @@ impl Ports {
         let accept = acceptor(election.clone(), quorum.clone());
         let mut listening = Listening::begin(self.sockets, accept);
         let mut roster = self.roster;
-        while let Some(command) = commands.recv().await {
+        // Orders pile up if this task gets no more turns than each of the connections that cause them.
+        while let Some(command) = tokio::task::coop::unconstrained(commands.recv()).await {
             match command {
                 Command::Notify { to, message } => election.notify(to, &message),
                 Command::Hurry => election.hurry(),

@@ -52,6 +52,8 @@ async fn receive(
         {
             take(Notification::decode(message));
             bytes.advance(used);
+            // One read may bring thousands of messages. Their answers and the quorum port need this thread, too.
+            tokio::task::coop::consume_budget().await;
         }
         let rest = bytes.len();
         received.drain(..received.len() - rest);
@@ -73,5 +75,26 @@ async fn send(writer: &Writer, outbox: &Outbox) -> io::Result<Never> {
     loop {
         let message = outbox.next().await;
         writer.write_all(&message).await?;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::net::{TcpListener, TcpStream};
+
+    #[tokio::test]
+    async fn other_tasks_run_between_messages_that_came_together() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let near = TcpStream::connect(listener.local_addr().unwrap()).await;
+        drop(listener.accept().await);
+        let mut connection = Connection {
+            wire: Wire::from(near.unwrap()),
+            received: [0, 0, 0, 1, 7].repeat(1000),
+        };
+        let (other, mut seen) = (tokio::spawn(async {}), Vec::new());
+        let take = |_| seen.push(other.is_finished());
+        exchange(&mut connection, &Outbox::default(), take).await;
+        assert_eq!((seen.len(), seen.last()), (1000, Some(&true)));
     }
 }
