@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use grevy_proto::multi::MultiHeader;
 use grevy_proto::reply::Create2Response;
 use grevy_proto::txn::{CreateKind, Txn};
-use grevy_proto::{Encode, ErrorCode, OpCode, Stat};
+use grevy_proto::{Decode as _, Encode, ErrorCode, OpCode, Reader, Stat};
 use grevy_tree::Applied;
 
 /// Returns the error code for the reply's header. A multi has none: its parts have their own.
@@ -13,6 +13,22 @@ pub fn code(applied: &Applied) -> ErrorCode {
     match applied {
         Applied::Error(code) => ErrorCode::from_wire(*code).unwrap_or(ErrorCode::SystemError),
         _ => ErrorCode::Ok,
+    }
+}
+
+/// Returns the error of the part that has failed, from the record of a multi's reply.
+pub(crate) fn failure_of_multi(record: &[u8]) -> Option<ErrorCode> {
+    let mut reader = Reader::new(record);
+    // All results of a failed multi are errors. Those before the failed part have the code 0.
+    loop {
+        let header = MultiHeader::decode(&mut reader).ok()?;
+        if header.done || header.op != OpCode::Error.wire() {
+            return None;
+        }
+        let code = reader.int().ok()?;
+        if code != 0 {
+            return ErrorCode::from_wire(code);
+        }
     }
 }
 

@@ -40,6 +40,7 @@ impl Tally {
     /// `after`: how many there were.
     pub(crate) fn count_ttl(&mut self, txn: &Txn<'_>, before: usize, after: usize) {
         let created = match txn {
+            _ if txn.is_failed_multi() => 0,
             Txn::Multi(parts) => parts.iter().filter(|part| creates_ttl(part)).count(),
             txn => usize::from(creates_ttl(txn)),
         };
@@ -97,6 +98,8 @@ mod tests {
         tally.count_ttl(&create, 2, 3);
         tally.count_ttl(&delete, 3, 2);
         tally.count_ttl(&delete, 2, 2);
+        let failed = Txn::Multi(vec![create.clone(), Txn::Error(-101)]);
+        tally.count_ttl(&failed, 2, 2);
         tally.count_ttl(&Txn::Multi(vec![create, delete]), 2, 2);
         assert_eq!((tally.ttl_created, tally.ttl_deleted), (2, 2));
     }

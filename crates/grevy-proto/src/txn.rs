@@ -177,6 +177,11 @@ impl<'a> Txn<'a> {
         }
     }
 
+    /// Whether this is a multi that changes nothing, although the parts before the failed one look like changes.
+    pub fn is_failed_multi(&self) -> bool {
+        matches!(self, Self::Multi(parts) if parts.iter().any(|part| matches!(part, Self::Error(_))))
+    }
+
     /// The path of the znode that the transaction concerns; `None` if it concerns no znode or
     /// several.
     pub fn path(&self) -> Option<&str> {

@@ -6,6 +6,7 @@ use super::{CloseReason, Connection, View};
 use crate::auth;
 use crate::dialect::SpokenDialect;
 use crate::reads;
+use crate::reply::failure_of_multi;
 use crate::request::named_path;
 use crate::time::Time;
 use crate::watches::Watches;
@@ -171,11 +172,14 @@ impl Connection {
             err: code.wire(),
         };
         let Submitted { xid, op, .. } = request;
-        let before = self.output.len();
+        let (before, mut outcome) = (self.output.len(), code);
         encode_reply(header, self.output.tail(), |out| {
             let start = out.len();
             if code == ErrorCode::Ok {
                 record(out);
+            }
+            if op == OpCode::Multi {
+                outcome = failure_of_multi(&out[start..]).unwrap_or(code);
             }
             if let Some(audit) = &mut self.audit {
                 audit.answer(op, code, &out[start..]);
@@ -188,7 +192,7 @@ impl Connection {
             Answered {
                 op,
                 xid,
-                code,
+                code: outcome,
                 zxid,
                 received: request.received,
                 answered: view.now,

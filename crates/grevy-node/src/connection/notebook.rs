@@ -23,7 +23,7 @@ pub struct Answered {
     pub op: OpCode,
     /// The client's number for the request.
     pub xid: Xid,
-    /// The result.
+    /// The result. For a multi, that of the part that has failed.
     pub code: ErrorCode,
     /// The zxid of the state in the answer. For a write, this is its own.
     pub zxid: Zxid,

@@ -1,8 +1,10 @@
 //! Tests the statistics about who loads the server.
 
-use crate::client::Client;
+use crate::client::{Client, request_frame};
 use crate::test_server::TestServer;
-use grevy_proto::OpCode;
+use grevy_proto::multi::{MultiOp, encode_multi};
+use grevy_proto::request::Delete;
+use grevy_proto::{OpCode, Xid};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -96,25 +98,60 @@ fn slow_requests_are_told_with_the_reason() {
     assert!(server.parts.metrics.slow_requests.get() >= 1);
 }
 
+/// Begins a trace of two requests below `/a`.
+fn begin_trace(server: &TestServer) -> TcpStream {
+    let mut socket = TcpStream::connect(server.admin.expect("there is one")).expect("it listens");
+    let request = "GET /commands/trace?path=/a&lines=2&seconds=60 HTTP/1.1\r\nHost: x\r\n\
+                   Connection: close\r\n\r\n";
+    socket.write_all(request.as_bytes()).expect("it reads");
+    server.wait_until(|| server.parts.load.traces.are_any(), "the trace begins");
+    socket
+}
+
+fn traced(socket: TcpStream) -> Vec<Value> {
+    let lines = BufReader::new(socket)
+        .lines()
+        .map(|line| line.expect("text"));
+    let objects = lines.filter_map(|line| serde_json::from_str::<Value>(&line).ok());
+    objects.filter(Value::is_object).collect()
+}
+
+#[test]
+fn a_failed_multi_is_traced_with_its_error() {
+    let server = TestServer::new("trace-multi", "");
+    let mut client = Client::connect(server.address);
+    client.create("/a", b"", 0);
+    let trace = begin_trace(&server);
+    for paths in [&["/a", "/missing", "/a"][..], &["/a"]] {
+        let delete = |path: &&'static str| {
+            MultiOp::Delete(Delete {
+                path: (*path).into(),
+                version: -1,
+            })
+        };
+        let parts: Vec<_> = paths.iter().map(delete).collect();
+        let frame = request_frame(Xid(9), OpCode::Multi, |out| encode_multi(&parts, out));
+        client.stream.write_all(&frame).expect("it is taken");
+        client.receive();
+    }
+    let results: Vec<_> = traced(trace)
+        .iter()
+        .map(|it| it["result"].clone())
+        .collect();
+    assert_eq!(results, ["NoNode", "ok"]);
+}
+
 #[test]
 fn trace_shows_requests_and_ends_by_itself() {
     let server = TestServer::new("trace", "");
     let mut client = Client::connect(server.address);
     client.create("/a", b"", 0);
     client.create("/b", b"", 0);
-    let mut socket = TcpStream::connect(server.admin.expect("there is one")).expect("it listens");
-    let request = "GET /commands/trace?path=/a&lines=2&seconds=60 HTTP/1.1\r\nHost: x\r\n\
-                   Connection: close\r\n\r\n";
-    socket.write_all(request.as_bytes()).expect("it reads");
-    server.wait_until(|| server.parts.load.traces.are_any(), "the trace begins");
+    let trace = begin_trace(&server);
     client.watch(OpCode::GetData, "/b");
     client.watch(OpCode::GetData, "/a");
     client.create("/a/b", b"", 0);
-    let lines = BufReader::new(socket)
-        .lines()
-        .map(|line| line.expect("text"));
-    let objects = lines.filter_map(|line| serde_json::from_str::<Value>(&line).ok());
-    let objects: Vec<Value> = objects.filter(Value::is_object).collect();
+    let objects = traced(trace);
     let told: Vec<_> = objects
         .iter()
         .map(|it| (&it["operation"], &it["path"]))

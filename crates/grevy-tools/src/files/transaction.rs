@@ -67,7 +67,11 @@ fn what(txn: &Txn, with_data: bool) -> String {
         Txn::Check(check) => format!("{op} {} version {}", check.path, check.version),
         Txn::Multi(txns) => {
             let parts: Vec<_> = txns.iter().map(|txn| what(txn, with_data)).collect();
-            format!("{op} [{}]", parts.join("; "))
+            let outcome = match txn.is_failed_multi() {
+                true => " failed, and changed nothing",
+                false => "",
+            };
+            format!("{op} [{}]{outcome}", parts.join("; "))
         }
         Txn::Error(code) => format!("{op} {}", error(*code)),
         Txn::CreateSession(timeout) => format!("{op} timeout {timeout} ms"),
@@ -141,6 +145,9 @@ fn put_txn(object: &mut Map<String, Value>, txn: &Txn) {
                 Value::Object(part)
             });
             put("txns", parts.collect());
+            if txn.is_failed_multi() {
+                put("failed", true.into());
+            }
         }
         Txn::Error(code) => {
             put("error", (*code).into());
@@ -213,6 +220,15 @@ mod tests {
                 true,
                 "setData /a base64:/w== version 4",
                 json!({"op": "setData", "path": "/a", "version": 4, "dataBase64": "/w=="}),
+            ),
+            (
+                Txn::Multi(vec![delete.clone(), Txn::Error(-101)]),
+                false,
+                "multi [delete /d; error -101 (NoNode)] failed, and changed nothing",
+                json!({"op": "multi", "failed": true, "txns": [
+                    {"op": "delete", "path": "/d"},
+                    {"op": "error", "error": -101},
+                ]}),
             ),
             (
                 Txn::Multi(vec![check, delete]),
