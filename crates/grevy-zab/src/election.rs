@@ -221,11 +221,11 @@ impl Election {
         &self.proposal
     }
 
-    /// Whether `server` says that it has followed this server since a round that is over here.
+    /// Whether `server` says that it has followed this server since another round than the present one. This server may have restarted.
     pub fn is_followed_in_vain(&self, server: ServerId) -> bool {
         let record = self.established.get(&server);
         record.is_some_and(|record| {
-            record.vote.leader == self.candidate.id && record.vote.round < self.round()
+            record.vote.leader == self.candidate.id && record.vote.round != self.round()
         })
     }
 
@@ -265,7 +265,7 @@ impl Election {
         if connected {
             self.send(server);
             // The voter may complete a quorum, and only voters are told the result unasked.
-            if !self.memberships.is_voter(self.candidate.id) {
+            if !self.is_known_voter() {
                 self.interval = self.config.min_interval;
                 self.resend_at = self.resend_at.min(now + self.interval);
             }
@@ -276,6 +276,11 @@ impl Election {
             }
         }
         self.decide(now);
+    }
+
+    /// Whether the other voters know that this server votes. They may lack a proposed configuration.
+    fn is_known_voter(&self) -> bool {
+        self.memberships.committed().is_voter(self.candidate.id)
     }
 
     /// Does everything that is due.
@@ -295,7 +300,7 @@ impl Election {
             self.send_all();
             let has = |state| self.peers.values().any(|it| it.connected == Some(state));
             // Voters that come back do not dial a server without a vote.
-            let is_voter = self.memberships.is_voter(self.candidate.id);
+            let is_voter = self.is_known_voter();
             if !has(true) || !is_voter && has(false) {
                 self.outputs.push_back(ElectionOutput::DialAll);
             }

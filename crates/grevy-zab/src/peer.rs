@@ -719,8 +719,11 @@ impl Peer {
         self.common.members.committed().is_voter(self.common.me)
     }
 
-    /// Takes `leader` for elected, because a reconfiguration has named it.
+    /// Takes `leader` for elected, because a reconfiguration has named it, unless that server is gone.
     fn succeed(&mut self, now: Time, leader: ServerId) {
+        if self.common.connected.get(&leader) == Some(&false) {
+            return;
+        }
         // Until everything is on the disk, this server cannot tell others what it has.
         if matches!(&self.role, Role::Looking(_)) && self.voter_status == VoterStatus::Normal {
             let vote = Vote {

@@ -8,6 +8,7 @@ mod cut_off;
 mod dialect;
 mod dialect_of_ensembles;
 mod digest;
+mod disturbed;
 mod drafts;
 mod effort;
 mod elections;

@@ -56,12 +56,12 @@ fn start_changeable(cluster: &mut Cluster) -> (usize, ClientId) {
 }
 
 /// The lines that give these servers a vote.
-fn voters(servers: &[usize]) -> String {
+pub fn voters(servers: &[usize]) -> String {
     let line = |at| format!("server.{0}=host{0}:2888:3888:participant;2181", at + 1);
     servers.iter().map(line).collect::<Vec<_>>().join(",")
 }
 
-fn join(cluster: &mut Cluster, leader: usize, client: ClientId, joining: &str) -> Xid {
+pub fn join(cluster: &mut Cluster, leader: usize, client: ClientId, joining: &str) -> Xid {
     change(cluster, leader, client, Some(joining), None)
 }
 

@@ -570,6 +570,24 @@ fn both_memberships_must_agree() {
 }
 
 #[test]
+fn a_proposed_voter_dials_voters_that_may_not_know_of_its_vote() {
+    let mut members = members(3);
+    members.propose(
+        EnsembleMembers::parse("server.1=a:1:2\nserver.2=b:1:2\nserver.9=c:1:2\nversion=7")
+            .unwrap(),
+    );
+    let candidate = Candidate {
+        id: ServerId(9),
+        ..start(3, VoterStatus::Normal).candidate
+    };
+    let mut election = Election::start(at(0), candidate, members, 0, CONFIG);
+    election.handle_peer(at(0), ServerId(1), true);
+    election.handle_peer(at(0), ServerId(2), false);
+    election.handle_timeout(at(2_000));
+    assert!(outputs(&mut election).contains(&"dial".into()));
+}
+
+#[test]
 fn a_leader_is_joined_that_does_not_know_of_what_was_proposed() {
     let mut members = members(3);
     members.propose(

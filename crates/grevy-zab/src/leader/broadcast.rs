@@ -327,7 +327,7 @@ impl Leader {
         self.successor_in(common, membership).unwrap_or(common.me)
     }
 
-    /// Returns another voter of a configuration, with the longest history.
+    /// Returns another voter of a configuration: if possible one that is connected and has a weight, with the longest history.
     pub(super) fn successor_in(
         &self,
         common: &Common,
@@ -336,7 +336,10 @@ impl Leader {
         let voters = membership.quorum.voters().iter().copied();
         voters
             .filter(|server| *server != common.me)
-            .max_by_key(|server| self.acked.get(server).copied())
+            .max_by_key(|server| {
+                let has_weight = membership.quorum.weight(*server) > 0;
+                (self.is_linked(*server), has_weight, self.acked.get(server))
+            })
     }
 
     /// The zxid up to which quorums of all configurations concerned have acknowledged.

@@ -256,10 +256,14 @@ impl Leader {
         let follows = message.state != PeerState::Looking;
         let (epoch, last) = self.began_with;
         let is_ahead = (message.epoch, message.zxid) > (i64::from(epoch.0), last);
+        // A reconfiguration may have made this server the leader, without electors.
+        let is_named = !common.members.is_quorum(|it| self.electors.contains(&it));
         let is_elsewhere = match message.state {
             PeerState::Looking if is_ahead && !self.is_linked(from) => true,
             // An elector has reached this round, so it has restarted if it is in an earlier one.
-            PeerState::Looking if self.electors.contains(&from) => message.round != round,
+            PeerState::Looking if is_named || self.electors.contains(&from) => {
+                message.round != round
+            }
             PeerState::Looking => message.round > round,
             _ => follows && message.leader != common.me,
         };
@@ -278,10 +282,9 @@ impl Leader {
         };
         let left = |server: ServerId| !self.elsewhere.contains(&server) && !is_gone(server);
         let is_quorum = |of: &dyn Fn(ServerId) -> bool| common.members.is_quorum(of);
-        // A reconfiguration may have made it the leader, without electors.
-        let may_come =
-            is_quorum(&|server| left(server) && (elected(server) || self.is_linked(server)))
-                || !is_quorum(&elected);
+        let has_come = |server| server == common.me || elected(server) || self.is_linked(server);
+        let may_come = is_quorum(&|server| left(server) && has_come(server))
+            || is_named && self.elsewhere.is_empty();
         match is_quorum(&left) && may_come {
             true => Ok(()),
             false => Err(RoleEnded(format!(

@@ -145,10 +145,13 @@ impl Leader {
         completes(&waits).then_some("enough other servers have waited")
     }
 
-    /// Whether a voter cannot accept the epoch, and the other connected ones are too few without that voter.
+    /// Whether a voter cannot accept the epoch, and the others that have been heard are too few without that voter.
     fn is_hopeless(&self, common: &Common) -> bool {
         let may_accept = |server: ServerId| {
-            let is_here = common.connected.get(&server) == Some(&true) || self.is_linked(server);
+            // A frozen server stays connected.
+            let has_spoken = common.connected.get(&server) == Some(&true)
+                && !common.silent_voters.contains(&server);
+            let is_here = has_spoken || self.is_linked(server);
             self.support.contains(&server) || is_here && !self.barred.contains(&server)
         };
         self.phase == Phase::Accepting
@@ -253,6 +256,23 @@ mod tests {
             peer.handle_timeout(second(*number));
             outputs(peer).iter().any(looks)
         })
+    }
+
+    #[test]
+    fn a_leader_whose_elector_cannot_accept_waits_for_no_frozen_voter() {
+        for (is_frozen, expected) in [(true, Some(1)), (false, None)] {
+            let mut peer = elected(at(1, 3), at(1, 7));
+            peer.handle_peer(Time(0), ServerId(3), true);
+            peer.common.silent_voters = is_frozen.then_some(ServerId(3)).into_iter().collect();
+            introduce(&mut peer, Time(0), LINK, 1);
+            save(&mut peer);
+            let promised_before = Packet::AckEpoch {
+                last_zxid: at(1, 7),
+                current_epoch: None,
+            };
+            peer.handle_packet(Time(0), LINK, promised_before);
+            assert_eq!(gives_up(&mut peer, 1..3), expected);
+        }
     }
 
     #[test]

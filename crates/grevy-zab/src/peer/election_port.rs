@@ -49,6 +49,12 @@ impl Peer {
             }
             Role::Leading(leader) => {
                 leader.note_vote(&self.common, from, message);
+                // A voter of an earlier epoch cannot complete this leader's quorum, but may complete that of an election.
+                if message.state == PeerState::Looking
+                    && message.epoch < i64::from(leader.epoch().0)
+                {
+                    leader.check_if_silent(&self.common, now);
+                }
                 let result = leader.hear(&self.common, self.round, from, message);
                 self.answer(from, message);
                 self.judge(now, result);

@@ -474,6 +474,13 @@ impl Cluster {
         }
     }
 
+    /// Does a random number of the things that are under way, fewer than `most`, while no time passes.
+    pub fn take_some_steps(&mut self, most: usize) {
+        for _ in 0..self.below(most) {
+            self.step_at_once();
+        }
+    }
+
     /// Does everything that is under way, while no time passes.
     pub fn finish_all(&mut self) {
         while self.step_at_once() {}
