@@ -15,6 +15,7 @@ use grevy_tree::{Listing, Tree};
 use parking_lot::MutexGuard;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 /// A request of many parts takes long from this length on, in bytes.
 const LONG: usize = effort::LONG;
@@ -225,18 +226,19 @@ impl Client {
 
     /// Handles the first frame. Copies the names of a very long list first, in slices, so that writes go on.
     fn handle_long<'b>(&self, bytes: &'b [u8], since: Time) -> Asked<'b> {
-        let asked = self.handle_frames(bytes, since, Most::OneLong);
+        let handle = |spent| self.handle_frames(bytes, since, Most::OneLong { spent });
+        let asked = handle(Duration::ZERO);
         let Some(path) = &asked.parent else {
             return asked;
         };
-        let mut listing = Listing::default();
+        let (mut listing, began) = (Listing::default(), self.shared.clock.time());
         let mut copy_slice = || {
             let (tree, _long) = self.shared.tree.read_long();
             tree.get(path).is_some_and(|it| listing.advance(&it))
         };
         while copy_slice() {}
         self.wire().conn.lend_listing(Some(listing));
-        let asked = self.handle_frames(bytes, since, Most::OneLong);
+        let asked = handle(self.shared.clock.time() - began);
         // The leader, the parent or the permission may be gone by now.
         self.wire().conn.lend_listing(None);
         asked

@@ -41,9 +41,10 @@ impl Client {
     pub(super) fn handle_frames<'b>(&self, bytes: &'b [u8], now: Time, most: Most) -> Asked<'b> {
         let shared = &*self.shared;
         // Locks are taken in this order: node, tree, connection, watches.
-        let (tree, _long, waited) = if most == Most::OneLong {
+        let (tree, _long, waited) = if let Most::OneLong { spent } = most {
             let (tree, long) = shared.tree.read_long();
-            (tree, Some(long), shared.clock.time() - now)
+            let waited = (shared.clock.time() - now).saturating_sub(spent);
+            (tree, Some(long), waited)
         } else if let Some(tree) = shared.tree.try_glance() {
             (tree, None, Duration::ZERO)
         } else {
@@ -133,7 +134,10 @@ pub(super) enum Most {
     /// The frames of one [`SLICE`].
     Slice,
     /// One frame, on the thread for long requests.
-    OneLong,
+    OneLong {
+        /// The time of earlier work for this frame, which was no wait behind others.
+        spent: Duration,
+    },
 }
 
 /// Frames that arrived together, while they are handled.
@@ -150,7 +154,7 @@ struct Frames<'a, 'b> {
 impl<'b> Frames<'_, 'b> {
     /// Whether this is the thread for long requests.
     fn is_apart(&self) -> bool {
-        self.most == Most::OneLong
+        matches!(self.most, Most::OneLong { .. })
     }
 
     /// Handles frames until about the time `end`.
