@@ -148,6 +148,10 @@ impl Node {
         link: LinkId,
         request: Box<Forwarded>,
     ) {
+        // The line would only grow until the successor leads.
+        if self.peer.hands_over() {
+            return;
+        }
         let line = self.java_requests.lines.entry(link).or_default();
         line.push(request);
         self.advance_line(now, tree, link);

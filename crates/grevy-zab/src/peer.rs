@@ -721,7 +721,9 @@ impl Peer {
 
     /// Takes `leader` for elected, because a reconfiguration has named it, unless that server is gone.
     fn succeed(&mut self, now: Time, leader: ServerId) {
-        if self.common.connected.get(&leader) == Some(&false) {
+        // A Java server may close its election connections for a new configuration.
+        let is_cut_off = self.common.connected.get(&leader) == Some(&false);
+        if is_cut_off && !self.common.java_voters.contains(&leader) {
             return;
         }
         // Until everything is on the disk, this server cannot tell others what it has.

@@ -528,3 +528,21 @@ fn a_change_that_needs_a_silent_voter_is_refused() {
     let expected = [(asked, ErrorCode::NewConfigNoQuorum)];
     assert_eq!(cluster.replies(leader, client), expected);
 }
+
+/// The removed leader looks for the next one if its own disk is late.
+#[test]
+fn a_successor_does_not_give_up_for_a_server_without_a_vote() {
+    for seed in 1..30 {
+        let (mut cluster, leader, operator) = growing(0, seed);
+        cluster.stuck.insert(leader);
+        leave(&mut cluster, leader, operator, &(leader + 1).to_string());
+        cluster.take_some_steps(30);
+        cluster.stuck.clear();
+        cluster.finish_all();
+        let notes = cluster.notes().join("\n");
+        let blamed = format!("among them server {}", leader + 1);
+        assert!(!notes.contains(&blamed), "{seed}: {notes}");
+        let is_replaced = |c: &Cluster| c.leader().is_some_and(|it| it != leader);
+        cluster.run_within("the successor", Duration::from_millis(300), is_replaced);
+    }
+}

@@ -284,7 +284,7 @@ impl Leader {
         let is_quorum = |of: &dyn Fn(ServerId) -> bool| common.members.is_quorum(of);
         let has_come = |server| server == common.me || elected(server) || self.is_linked(server);
         let may_come = is_quorum(&|server| left(server) && has_come(server))
-            || is_named && self.elsewhere.is_empty();
+            || is_named && !self.elsewhere.iter().any(|it| common.is_voter(*it));
         match is_quorum(&left) && may_come {
             true => Ok(()),
             false => Err(RoleEnded(format!(

@@ -49,7 +49,7 @@ impl Peer {
             }
             Role::Leading(leader) => {
                 leader.note_vote(&self.common, from, message);
-                // A voter of an earlier epoch cannot complete this leader's quorum, but may complete that of an election.
+                // A server of an earlier epoch cannot complete this leader's quorum, but may complete that of an election.
                 if message.state == PeerState::Looking
                     && message.epoch < i64::from(leader.epoch().0)
                 {
