@@ -31,6 +31,9 @@ def ensemble_of(new_ensemble, granted, third="grevy", network=None, compression=
     """Returns servers that send snapshots instead of their logs. Servers 1 and 2 are `granted` so much memory."""
     properties = {"zookeeper.snapshotSizeFactor": "-1", "zookeeper.snapshot.compression.method": compression}
     config = {"initLimit": str(init_limit), "syncLimit": "240", "maxSessionTimeout": "100000"}
+    if third == "java":
+        # The harness's small value does not suit a Java server with this much data.
+        config["preAllocSize"] = "65536"
     ensemble = new_ensemble("grevy", "grevy", third, config=config, properties=properties, network=network)
     for sid in (1, 2):
         ensemble[sid].environment = {"GREVY_MEMORY": granted}
