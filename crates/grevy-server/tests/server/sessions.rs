@@ -1,8 +1,8 @@
 //! Tests sessions, and znodes that expire, in real time.
 
-use crate::client::Client;
+use crate::client::{Client, receive};
 use crate::test_server::{PATIENCE, SHORT_TICKS, TestServer};
-use grevy_proto::ErrorCode;
+use grevy_proto::{ErrorCode, Xid};
 use socket2::SockRef;
 use std::io::{Read as _, Write as _};
 use std::path::Path;
@@ -83,9 +83,22 @@ fn a_writer_whose_socket_the_server_does_not_read_keeps_its_session() {
     std::thread::scope(|scope| {
         for (mut writer, sets, count) in writers {
             let mut stream = writer.stream.try_clone().expect("a second handle");
-            scope.spawn(move || stream.write_all(&sets).expect("the server takes all"));
+            let reader = scope.spawn(move || {
+                let frames = std::iter::repeat_with(|| receive(&mut stream));
+                let answers = frames.filter(|it| !it.starts_with(&Xid::PING.0.to_be_bytes()));
+                answers.take(count).for_each(drop);
+            });
             scope.spawn(move || {
-                (0..count).for_each(|_| drop(writer.receive()));
+                writer
+                    .stream
+                    .write_all(&sets)
+                    .expect("the server takes all");
+                // The last writes may take longer than the timeout, while the socket has room again.
+                while !reader.is_finished() {
+                    writer.send_ping();
+                    std::thread::sleep(Duration::from_millis(50));
+                }
+                reader.join().expect("all answers come");
                 assert_eq!(writer.set("/", b""), ErrorCode::Ok);
             });
         }
