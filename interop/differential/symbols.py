@@ -63,7 +63,8 @@ class Symbols:
             # The Java server counts outstanding requests in two threads, so the number may be wrong for a moment.
             own = "Zookeeper version|Latency [^:]*|Received|Sent|Connections|Outstanding"
             answer = re.sub(rf"(?m)^({own}): .*$", r"\1: …", answer)
-            answer = re.sub(r"(?m)^ /.*$\n", "", answer)
+            # The Java server lists a connection without its address while that closes.
+            answer = re.sub(r"(?m)^ (/|null\[).*$\n", "", answer)
             answer = re.sub(r"Zxid: 0x(\w+)", lambda match: f"Zxid: {self.zxid(int(match[1], 16))}", answer)
             # Earlier sequences may have left nodes on only one of the servers.
             answer = re.sub(r"Node count: \d+", "Node count: …", answer)
