@@ -3,6 +3,7 @@
 //! A connection keeps each request for a change until the request is answered, because an error
 //! does not name the znode. Nothing is kept while the audit log is off.
 
+use crate::reply::failure_of_multi;
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::string::{String, ToString};
@@ -67,7 +68,7 @@ impl LongMulti {
 
     /// Counts the changes, which is much quicker than listing them.
     pub fn count(&self) -> usize {
-        if next_result(&mut Reader::new(&self.reply)).is_none() {
+        if failure_of_multi(&self.reply).is_some() {
             return 1;
         }
         let mut record = Reader::new(&self.request.record);
@@ -309,10 +310,14 @@ pub(crate) fn changes_of(txn: &Txn<'_>) -> Option<Vec<Change>> {
 
 /// The changes of a multi; `None` if the multi was refused.
 fn changes_of_multi(parts: &[MultiOp<'_>], reply: &[u8]) -> Option<Vec<Change>> {
+    if failure_of_multi(reply).is_some() {
+        return None;
+    }
     let mut reader = Reader::new(reply);
     let mut changes = Vec::new();
     for part in parts {
-        let op = next_result(&mut reader)?;
+        let header = MultiHeader::decode(&mut reader).ok()?;
+        let op = OpCode::from_wire(header.op)?;
         match part {
             MultiOp::Create(_, create)
             | MultiOp::CreateTtl(grevy_proto::request::CreateTtl { create, .. }) => {
@@ -331,12 +336,6 @@ fn changes_of_multi(parts: &[MultiOp<'_>], reply: &[u8]) -> Option<Vec<Change>> 
         }
     }
     Some(changes)
-}
-
-/// Reads the operation of the next result in a multi's reply. Returns `None` if the multi has failed.
-fn next_result(reply: &mut Reader<'_>) -> Option<OpCode> {
-    let header = MultiHeader::decode(reply).ok()?;
-    OpCode::from_wire(header.op).filter(|op| *op != OpCode::Error)
 }
 
 #[cfg(test)]

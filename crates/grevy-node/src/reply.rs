@@ -20,16 +20,15 @@ pub fn code(applied: &Applied) -> ErrorCode {
 pub(crate) fn failure_of_multi(record: &[u8]) -> Option<ErrorCode> {
     let mut reader = Reader::new(record);
     // All results of a failed multi are errors. Those before the failed part have the code 0.
-    loop {
+    let mut codes = core::iter::from_fn(|| {
         let header = MultiHeader::decode(&mut reader).ok()?;
-        if header.done || header.op != OpCode::Error.wire() {
-            return None;
-        }
-        let code = reader.int().ok()?;
-        if code != 0 {
-            return ErrorCode::from_wire(code);
-        }
-    }
+        let is_error = !header.done && header.op == OpCode::Error.wire();
+        is_error.then(|| reader.int().ok())?
+    })
+    .peekable();
+    codes.peek()?;
+    let code = codes.find(|code| *code != 0).and_then(ErrorCode::from_wire);
+    Some(code.unwrap_or(ErrorCode::SystemError))
 }
 
 /// Appends the record of a successful reply to `op`.
