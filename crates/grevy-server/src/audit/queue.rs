@@ -14,8 +14,10 @@ use std::time::Duration;
 
 /// Most memory for lines that wait, in bytes.
 const ROOM: usize = 32 << 20;
-/// The part of [`ROOM`] that long multis may fill. One client can send them faster than their lines are written.
-const ROOM_FOR_MULTIS: usize = ROOM / 4 * 3;
+/// The part of [`ROOM`] that long multis and long lines may fill. One client can cause these faster than they are written.
+const ROOM_FOR_LONG: usize = ROOM / 4 * 3;
+/// Memory from which on a line is long, in bytes.
+const LONG: usize = 1 << 10;
 /// Memory of the lines that are written at once, in bytes.
 const BATCH: usize = 64 << 10;
 /// Most lines that are written at once. Each may have some kilobytes.
@@ -37,6 +39,13 @@ impl Item {
         match self {
             Self::Line(_) => 1,
             Self::Multi(multi) => multi.count(),
+        }
+    }
+
+    fn is_long(&self) -> bool {
+        match self {
+            Self::Line(event) => event.memory(None) >= LONG,
+            Self::Multi(_) => true,
         }
     }
 }
@@ -86,9 +95,8 @@ impl Queue {
     pub fn push(&self, items: Vec<Item>) {
         let memory = memory(&items);
         let before = self.waiting.memory.fetch_add(memory, Ordering::Relaxed);
-        let has_multi = items.iter().any(|item| matches!(item, Item::Multi(_)));
-        let room = match has_multi && before > 0 {
-            true => ROOM_FOR_MULTIS,
+        let room = match before > 0 && items.iter().any(Item::is_long) {
+            true => ROOM_FOR_LONG,
             false => ROOM,
         };
         let sent = match before + memory > room {
@@ -170,7 +178,7 @@ mod tests {
 
     #[test]
     fn lines_for_a_slow_reader_wait_in_limited_memory_and_hold_nobody_up() {
-        const LINES: u64 = 20_000;
+        const LINES: u64 = 60_000;
         let (start_reading, started) = channel::<()>();
         let (tell, told) = channel();
         let queue = Queue::start(move |lines, lost| {
@@ -184,7 +192,7 @@ mod tests {
             queue.push(vec![Item::Line(Event::Change(Audited {
                 session: SessionId(1),
                 ids: None,
-                change: Change::ephemeral_deleted(&"x".repeat(4000)),
+                change: Change::ephemeral_deleted(&"x".repeat(LONG / 2)),
                 outcome: Outcome::Success,
             }))]);
         }
@@ -198,6 +206,32 @@ mod tests {
         }
         assert_eq!(written + lost, LINES);
         assert!(memory <= ROOM && memory > ROOM - 10_000, "{memory}");
+    }
+
+    #[test]
+    fn lines_with_long_logins_leave_room_for_those_of_others() {
+        let (start_reading, started) = channel::<()>();
+        let (tell, told) = channel();
+        let queue = Queue::start(move |lines, _| {
+            let _ = started.recv();
+            let is_short = |line: &&Event| line.memory(None) < LONG;
+            tell.send(lines.iter().filter(is_short).count()).unwrap();
+        })
+        .unwrap();
+        for login in [4 * LONG, 4] {
+            let ids: Arc<[Id]> = [Id::new("digest", "x".repeat(login))].into();
+            for _ in 0..10_000 {
+                queue.push(vec![Item::Line(Event::Change(Audited {
+                    session: SessionId(1),
+                    ids: Some(ids.clone()),
+                    change: Change::ephemeral_deleted("/a"),
+                    outcome: Outcome::Success,
+                }))]);
+            }
+        }
+        drop(start_reading);
+        assert!(queue.close(Duration::MAX));
+        assert_eq!(told.iter().sum::<usize>(), 10_000);
     }
 
     #[test]
