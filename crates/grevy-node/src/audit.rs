@@ -3,6 +3,8 @@
 //! A connection keeps each request for a change until the request is answered, because an error
 //! does not name the znode. Nothing is kept while the audit log is off.
 
+mod made;
+
 use crate::reply::failure_of_multi;
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -12,11 +14,11 @@ use alloc::vec::Vec;
 use grevy_proto::dialect::Recursive;
 use grevy_proto::multi::{MultiHeader, MultiOp, MultiOps, decode_multi};
 use grevy_proto::request::{Create, CreateMode, Delete, SetAcl, SetData};
-use grevy_proto::txn::{CreateKind, Txn};
 use grevy_proto::{Acl, Decode, ErrorCode, Id, OpCode, Reader, SessionId, Stat};
+pub(crate) use made::Made;
 
-/// Listing a multi's changes takes long if the reply has this many bytes.
-const LONG_REPLY: usize = 32 << 10;
+/// Listing a multi's changes takes long if its reply, or [what it has made](Made), has this many bytes.
+const LONG: usize = 32 << 10;
 /// Most requests for which an idle connection keeps room.
 const IDLE_ROOM: usize = 32;
 
@@ -68,6 +70,9 @@ impl LongMulti {
 
     /// Counts the changes, which is much quicker than listing them.
     pub fn count(&self) -> usize {
+        if let Some(made) = self.request.made() {
+            return made.count();
+        }
         if failure_of_multi(&self.reply).is_some() {
             return 1;
         }
@@ -80,7 +85,8 @@ impl LongMulti {
 
     /// Returns about how many bytes of memory the multi takes until its changes are listed.
     pub fn memory(&self) -> usize {
-        self.request.record.len() + self.reply.len() + crate::auth::len(&self.request.ids)
+        let (request, made) = (&self.request, self.request.made().map_or(0, Made::memory));
+        request.record.len() + made + self.reply.len() + crate::auth::len(&request.ids)
     }
 }
 
@@ -139,7 +145,7 @@ struct OpenRequest {
     record: Box<[u8]>,
     /// The changes by its transaction, if the reply does not tell them. Empty if there were none,
     /// `None` if it was refused.
-    made: Option<Option<Vec<Change>>>,
+    made: Option<Option<Made>>,
 }
 
 /// The changes that one connection has asked for.
@@ -164,7 +170,7 @@ impl Audit {
     }
 
     /// Notes the changes that the oldest request has led to; `None` if it was refused.
-    pub(crate) fn made(&mut self, changes: Option<Vec<Change>>) {
+    pub(crate) fn made(&mut self, changes: Option<Made>) {
         if let Some(asked) = self.asked.front_mut() {
             asked.made = Some(changes);
         }
@@ -178,7 +184,7 @@ impl Audit {
             if self.asked.is_empty() && self.asked.capacity() > IDLE_ROOM {
                 self.asked = VecDeque::new();
             }
-            if asked.op == OpCode::Multi && asked.made.is_none() && reply.len() >= LONG_REPLY {
+            if asked.is_long(reply) {
                 let (request, reply) = (asked, reply.into());
                 let multi = Box::new(LongMulti { request, reply });
                 return self.answered.push(Answered::Multi(multi));
@@ -208,6 +214,18 @@ impl Audit {
 }
 
 impl OpenRequest {
+    fn made(&self) -> Option<&Made> {
+        self.made.as_ref()?.as_ref()
+    }
+
+    /// Whether listing the changes takes long.
+    fn is_long(&self, reply: &[u8]) -> bool {
+        match self.made {
+            Some(_) => self.made().is_some_and(|made| made.memory() >= LONG),
+            None => self.op == OpCode::Multi && reply.len() >= LONG,
+        }
+    }
+
     /// Returns the changes of this request. Without a `reply`, they have the outcome `otherwise`.
     fn changes(
         mut self,
@@ -219,7 +237,7 @@ impl OpenRequest {
             None => (None, otherwise),
         };
         let done = match (self.op, reply) {
-            _ if made.is_some() => made.flatten(),
+            _ if made.is_some() => made.flatten().map(|made| made.list()),
             (OpCode::Multi, Some(reply)) => {
                 let mut reader = Reader::new(&self.record);
                 let parts = decode_multi(&mut reader).unwrap_or_default();
@@ -278,34 +296,6 @@ impl OpenRequest {
             }
         }
     }
-}
-
-/// The changes by the parts of a transaction; `None` if it was refused.
-pub(crate) fn changes_of(txn: &Txn<'_>) -> Option<Vec<Change>> {
-    let Txn::Multi(parts) = txn else { return None };
-    let mut changes = Vec::new();
-    for part in parts {
-        match part {
-            Txn::Create(create) => changes.push(Change {
-                mode: Some(match create.kind {
-                    CreateKind::Plain { ephemeral } | CreateKind::Plain2 { ephemeral } => {
-                        match ephemeral {
-                            true => CreateMode::Ephemeral,
-                            false => CreateMode::Persistent,
-                        }
-                    }
-                    CreateKind::Container => CreateMode::Container,
-                    CreateKind::Ttl(_) => CreateMode::PersistentWithTtl,
-                }),
-                ..Change::of("create", &create.path)
-            }),
-            Txn::Delete(delete) => changes.push(Change::of("delete", &delete.path)),
-            Txn::SetData(set) => changes.push(Change::of("setData", &set.path)),
-            Txn::Error(_) => return None,
-            _ => {}
-        }
-    }
-    Some(changes)
 }
 
 /// The changes of a multi; `None` if the multi was refused.

@@ -3,7 +3,7 @@
 //! remembers that, and makes the reply.
 
 use super::Connection;
-use crate::audit::changes_of;
+use crate::audit::Made;
 use crate::connection::View;
 use crate::reply::{self, encode_result};
 use crate::watches::Watches;
@@ -152,7 +152,7 @@ impl Connection {
             return;
         };
         if let Some(audit) = &mut self.audit {
-            audit.made(changes_of(txn));
+            audit.made(Made::by(txn));
         }
         let code = request.code(applied);
         self.complete(code, |out| request.encode(txn, applied, out), view);

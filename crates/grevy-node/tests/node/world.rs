@@ -1,6 +1,6 @@
 //! A single node under test: frames in, frames out; the test controls time and disk.
 
-use grevy_node::audit::Audited;
+use grevy_node::audit::{Answered, Audited};
 use grevy_node::connection::OutputBuffer;
 use grevy_node::missed::{Ask, Search};
 use grevy_node::{
@@ -378,6 +378,11 @@ impl World {
     pub fn audited(&mut self, client: ClientId) -> Vec<Audited> {
         let audited = self.clients.with(client, |c| c.take_audited());
         audited.expect("a connection")
+    }
+
+    pub fn answered_changes(&mut self, client: ClientId) -> Vec<Answered> {
+        let answered = self.clients.with(client, |c| c.take_answered_changes());
+        answered.expect("a connection")
     }
 
     /// Makes the connection's next frame wait for all answers. Returns whether it has to.

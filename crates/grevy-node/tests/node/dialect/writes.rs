@@ -1,6 +1,7 @@
 //! Writes, alone and in transactions.
 
 use super::*;
+use grevy_node::audit::Answered;
 
 fn creation(path: &str, flags: i32) -> Create<'_> {
     Create {
@@ -327,6 +328,31 @@ fn the_audit_log_has_what_was_changed() {
         "delete Some(\"/\") Failure",
     ];
     assert_eq!(audited, expected);
+}
+
+#[test]
+fn the_deletions_of_a_large_subtree_wait_for_the_audit_log_in_little_memory() {
+    let mut world = World::with(NodeConfig {
+        dialect: Some(Dialect::new(true, 8 << 20)),
+        audit: true,
+        ..NodeConfig::default()
+    });
+    let client = clickhouse(&mut world);
+    let mut paths = vec!["/a".to_owned()];
+    paths.extend((0..2000).map(|number| format!("/a/{number:04}")));
+    let names: Vec<_> = paths.iter().map(String::as_str).collect();
+    create(&mut world, &names);
+    let all = all_of("/a", -1);
+    ask(&mut world, client, OpCode::RemoveRecursive, &all);
+    let Some(Answered::Multi(multi)) = world.answered_changes(client).pop() else {
+        panic!("the deletions were listed under the lock");
+    };
+    assert_eq!(multi.count(), paths.len());
+    assert!(multi.memory() < 30 * paths.len(), "{}", multi.memory());
+    let changes = multi.changes().into_iter();
+    let mut deleted: Vec<_> = changes.filter_map(|it| it.change.path).collect();
+    deleted.sort();
+    assert_eq!(deleted, paths);
 }
 
 /// The znodes that a client's writes should leave, with the versions of their data.
