@@ -2,18 +2,20 @@
 
 pub mod dialect;
 mod gap;
+mod long_lists;
 
-pub(crate) use gap::{Gap, LeftOut};
+pub(crate) use gap::{Gap, Names};
+pub(crate) use long_lists::parents_of_long_lists;
 
 use crate::auth;
 use crate::connection::{ClientId, ConnectionStats, View};
 use crate::dialect::SpokenDialect;
 use crate::watches::Watches;
 use alloc::borrow::Cow;
-use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use grevy_proto::dialect::{FEATURE_FLAGS, FilteredList, Kind};
+use gap::Gaps;
+use grevy_proto::dialect::FEATURE_FLAGS;
 use grevy_proto::event::{EventType, encode_notification};
 use grevy_proto::multi::{MultiHeader, decode_read};
 use grevy_proto::reply::{GetDataResponse, ReplyHeader};
@@ -118,7 +120,7 @@ pub fn answer<W: Watches>(
     code
 }
 
-/// Like [`answer`], but leaves out the long data of a getData, and the names of a very long list.
+/// Like [`answer`], but leaves out the long data of a getData, and the names of very long lists.
 #[inline]
 pub(crate) fn answer_with_gap<'t, W: Watches>(
     caller: &mut Caller<'_>,
@@ -339,9 +341,9 @@ fn record<'t, W: Watches>(
         }
         OpCode::GetEphemerals => get_ephemerals(caller, reader, view)?,
         OpCode::MultiRead if *caller.speaks == SpokenDialect::Keeper => {
-            dialect::multi_read(caller, checker, reader, view)?
+            return dialect::multi_read(caller, checker, reader, view);
         }
-        OpCode::MultiRead => multi_read(caller, checker, reader, view)?,
+        OpCode::MultiRead => return multi_read(caller, checker, reader, view),
         op if dialect::is_read(op) => return dialect::answer(caller, checker, op, reader, view),
         OpCode::AddWatch => {
             let WatchOf { path, kind } = WatchOf::decode(reader)?;
@@ -377,37 +379,11 @@ fn record<'t, W: Watches>(
 
 /// Appends the list of a znode's children. Leaves out the names of a very long one.
 fn list_children<'t>(parent: Znode<'t>, output: &mut Vec<u8>) -> Option<Gap<'t>> {
-    if has_long_list(parent) {
+    if long_lists::has_long_list(parent) {
         return Some(Gap::of_names(parent, output));
     }
     parent.encode_children(output);
     None
-}
-
-fn has_long_list(parent: Znode<'_>) -> bool {
-    expected_of_children(parent) >= VERY_LONG_LIST
-}
-
-/// Returns the parent's path, if a client with these identities gets a very long list of nothing but names.
-pub(crate) fn parent_of_long_list<W>(
-    op: OpCode,
-    mut reader: Reader<'_>,
-    ids: &[Id],
-    view: View<'_, W>,
-) -> Option<String> {
-    let path = match op {
-        OpCode::GetChildren | OpCode::GetChildren2 => Read::decode(&mut reader).ok()?.path,
-        OpCode::FilteredList => {
-            let list = FilteredList::decode(&mut reader).ok();
-            list.filter(|list| list.kind == Kind::All)?.path
-        }
-        _ => return None,
-    };
-    let parent = view.tree.get(&path).filter(|it| has_long_list(*it))?;
-    let may_read = view
-        .config
-        .may_read(&Checker::default(), parent.access(), ids);
-    may_read.then(|| path.into_owned())
 }
 
 #[inline]
@@ -483,13 +459,13 @@ fn get_ephemerals<W>(
 }
 
 /// Answers each read with a result of its own, all from one state.
-fn multi_read<W>(
+fn multi_read<'t, W>(
     caller: &mut Caller<'_>,
     checker: &Checker,
     reader: &mut Reader<'_>,
-    view: View<'_, W>,
-) -> Result<(), Failure> {
-    let start = caller.output.len();
+    view: View<'t, W>,
+) -> Result<Option<Gap<'t>>, Failure> {
+    let (start, mut gaps) = (caller.output.len(), Gaps::default());
     let mut reads = core::iter::from_fn(|| decode_read(reader).transpose());
     let mut group = Vec::new();
     loop {
@@ -501,33 +477,34 @@ fn multi_read<W>(
         view.tree.warm(paths);
         for (op, read) in &group {
             // A short request can name a long znode many times.
-            if caller.output.len() - start > view.config.output_limit {
+            if caller.output.len() - start + gaps.len > view.config.output_limit {
                 return Err(ErrorCode::MarshallingError.into());
             }
-            answer_part(caller, checker, *op, &read.path, view);
+            let gap = answer_part(caller, checker, *op, &read.path, view);
+            gaps.add(gap, caller.output);
         }
         if group.len() < AT_ONCE {
             break;
         }
     }
     MultiHeader::END.encode(caller.output);
-    Ok(())
+    Ok(gaps.together())
 }
 
 /// Appends the result of one read of a multiRead.
-fn answer_part<W>(
+fn answer_part<'t, W>(
     caller: &mut Caller<'_>,
     checker: &Checker,
     op: OpCode,
     path: &str,
-    view: View<'_, W>,
-) {
+    view: View<'t, W>,
+) -> Option<Gap<'t>> {
     match readable(caller, checker, path, view) {
         Ok(znode) => {
             MultiHeader::result(op).encode(caller.output);
             match op {
                 OpCode::GetData => get_data(&znode).encode(caller.output),
-                _ => znode.encode_children(caller.output),
+                _ => return list_children(znode, caller.output),
             }
         }
         Err(code) => {
@@ -535,6 +512,7 @@ fn answer_part<W>(
             code.wire().encode(caller.output);
         }
     }
+    None
 }
 
 /// Registers watches of an earlier connection. Events that they missed are sent at once, with the

@@ -91,13 +91,18 @@ impl Listing {
         self.parts.into_iter().map(|part| part.names)
     }
 
-    /// Takes on the parent's number of parts. Drops the copies if these are from another znode.
-    fn follow(&mut self, parent: &Znode<'_>) {
+    /// Whether the copies are from this znode.
+    pub fn is_of(&self, parent: &Znode<'_>) -> bool {
         let identity = &parent.part_changes().identity;
         let is_same =
             |(tree, number): &_| Arc::ptr_eq(tree, identity) && *number == parent.number();
-        if !self.source.as_ref().is_some_and(is_same) {
-            self.source = Some((identity.clone(), parent.number()));
+        self.source.as_ref().is_some_and(is_same)
+    }
+
+    /// Takes on the parent's number of parts. Drops the copies if these are from another znode.
+    fn follow(&mut self, parent: &Znode<'_>) {
+        if !self.is_of(parent) {
+            self.source = Some((parent.part_changes().identity.clone(), parent.number()));
             self.parts.clear();
         }
         let parts = parent.child_count().div_ceil(PART);

@@ -105,7 +105,7 @@ impl Connection {
         };
         let (code, gap) = reads::answer_with_gap(&mut caller, op, xid, reader, view);
         if let Some(gap) = gap {
-            self.output.fill(gap, &mut self.listing);
+            self.output.fill(gap, self.listings.as_deref_mut());
         }
         self.answers.add(before, self.output.len());
         self.limit_long_paths(record.len(), view);

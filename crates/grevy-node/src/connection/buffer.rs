@@ -1,13 +1,14 @@
 //! The bytes that a connection has to send.
 
 use super::Frames;
+use super::listing::Lent;
 use crate::events::SharedFrames;
-use crate::reads::{Gap, LeftOut};
+use crate::reads::{Gap, Names};
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use grevy_tree::{Listing, LongData};
+use grevy_tree::LongData;
 
 /// Events do not make a tail grow that has so many bytes. A few bytes would double the memory of a long answer, and copy it.
 const LONG_TAIL: usize = 64 << 10;
@@ -227,19 +228,25 @@ impl OutputBuffer {
         pieces.any(|piece| matches!(piece, Piece::Data(it) if it.is_waived && it.counted > 0))
     }
 
-    /// Fills a gap in the tail with pieces. Names come from `listing`, as far as these are still right.
-    pub(super) fn fill(&mut self, gap: Gap<'_>, listing: &mut Option<Box<Listing>>) {
-        match gap.content {
-            LeftOut::Data(_) if self.copies_data() => gap.copy_into(&mut self.tail),
-            LeftOut::Data(data) => self.split_tail(gap.at).push(Piece::Data(Box::new(Data {
+    /// Fills a gap in the tail with pieces. Names come from the `lent` ones, as far as these are still right.
+    pub(super) fn fill(&mut self, gap: Gap<'_>, mut lent: Option<&mut Lent>) {
+        match gap {
+            Gap::Data { .. } if self.copies_data() => gap.copy_into(&mut self.tail),
+            Gap::Data { at, data } => self.split_tail(at).push(Piece::Data(Box::new(Data {
                 counted: data.share_of_memory(),
                 data,
                 is_waived: false,
             }))),
-            LeftOut::Names(parent) => {
-                let earlier = self.split_tail(gap.at);
-                let names = listing.take().unwrap_or_default().finish(&parent);
-                names.for_each(|names| earlier.push(Piece::Own(names)));
+            Gap::Lists(lists) => {
+                let (earlier, mut done) = (self.earlier.get_or_insert_default(), 0);
+                for Names { at, parent } in lists {
+                    earlier.push(Piece::Own(self.tail[done..at].to_vec()));
+                    done = at;
+                    let listing = lent.as_mut().and_then(|lent| lent.take(&parent));
+                    let names = listing.unwrap_or_default().finish(&parent);
+                    names.for_each(|names| earlier.push(Piece::Own(names)));
+                }
+                self.tail.drain(..done);
             }
         }
     }

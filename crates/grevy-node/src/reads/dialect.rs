@@ -4,7 +4,7 @@
 //! and the tree is not locked for long.
 
 use super::{
-    Caller, Failure, Gap, LIST_ENTRY, STAT, add_watch, check, expected_of_children,
+    Caller, Failure, Gap, Gaps, LIST_ENTRY, STAT, add_watch, check, expected_of_children,
     expected_of_one, list_children, readable, record,
 };
 use crate::connection::View;
@@ -247,23 +247,23 @@ fn check_alone<W: Watches>(
 
 /// Answers several reads from one state. Each sets its watch. One that fails is answered with its own
 /// operation and its error alone, where ZooKeeper sends the operation -1 and the error twice.
-pub(super) fn multi_read<W: Watches>(
+pub(super) fn multi_read<'t, W: Watches>(
     caller: &mut Caller<'_>,
     checker: &Checker,
     reader: &mut Reader<'_>,
-    view: View<'_, W>,
-) -> Result<(), Failure> {
-    let start = caller.output.len();
+    view: View<'t, W>,
+) -> Result<Option<Gap<'t>>, Failure> {
+    let (start, mut gaps) = (caller.output.len(), Gaps::default());
     loop {
         let header = MultiHeader::decode(reader)?;
         if header.done {
             MultiHeader::END.encode(caller.output);
-            return Ok(());
+            return Ok(gaps.together());
         }
         let op = OpCode::from_wire(header.op).filter(|op| is_part(*op));
         let op = op.ok_or(ErrorCode::MarshallingError)?;
         // A short request can name a large znode many times.
-        if caller.work_since(start) > view.config.output_limit {
+        if caller.work_since(start) + gaps.len > view.config.output_limit {
             return Err(TOO_LONG.into());
         }
         let shown = match op {
@@ -274,8 +274,7 @@ pub(super) fn multi_read<W: Watches>(
         let at = caller.output.len();
         MultiHeader::result(shown).encode(caller.output);
         match record(caller, checker, op, reader, view) {
-            Ok(None) => {}
-            Ok(Some(gap)) => gap.copy_into(caller.output),
+            Ok(gap) => gaps.add(gap, caller.output),
             Err(Failure(ErrorCode::MarshallingError)) => {
                 return Err(ErrorCode::MarshallingError.into());
             }

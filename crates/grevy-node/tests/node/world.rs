@@ -13,7 +13,7 @@ use grevy_proto::reply::ReplyHeader;
 use grevy_proto::request::{Create, Delete, Read, RequestHeader, SetData};
 use grevy_proto::{Acl, ErrorCode, OpCode, SessionId, Xid, Zxid};
 use grevy_tree::watch::{WatchTable, WatcherId};
-use grevy_tree::{Tree, TreeConfig};
+use grevy_tree::{Listing, Tree, TreeConfig};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -432,17 +432,28 @@ impl World {
         self.clients.with(client, |c| c.answer_waiting(self.view()));
     }
 
-    /// The znode whose children a shell would copy ahead for this request.
-    pub fn parent_to_list(
+    /// The znodes whose children a shell would copy ahead for this request.
+    pub fn parents_to_list(
         &self,
         client: ClientId,
         op: OpCode,
         record: &impl Encode,
-    ) -> Option<String> {
+    ) -> Vec<String> {
         let (xid, op) = (Xid(1), op.wire());
         let frame = [RequestHeader { xid, op }.to_bytes(), record.to_bytes()].concat();
-        self.clients
-            .with(client, |c| c.parent_to_list(&frame, self.view()))?
+        let ask = |conn: &mut Connection| conn.parents_to_list(&frame, self.view());
+        self.clients.with(client, ask).expect("it is connected")
+    }
+
+    /// Copies the children of these znodes, and lends them to the connection.
+    pub fn lend_listings(&self, client: ClientId, parents: &[String]) {
+        let copy = |path: &String| {
+            let (parent, mut listing) = (self.tree.get(path).unwrap(), Listing::default());
+            while listing.advance(&parent) {}
+            listing
+        };
+        let listings = Some(parents.iter().map(copy).collect());
+        self.clients.with(client, |c| c.lend_listings(listings));
     }
 
     fn view(&self) -> View<'_, RefCell<WatchTable>> {

@@ -45,18 +45,69 @@ fn names_are_copied_ahead_only_for_clients_that_will_get_all() {
     let (other, _) = world.connect();
     let (all, some) = (list("/a", Kind::All), list("/a", Kind::Lasting));
     let found = [
-        world.parent_to_list(other, OpCode::GetChildren, &read("/a")),
-        world.parent_to_list(client, OpCode::FilteredList, &all),
+        world.parents_to_list(other, OpCode::GetChildren, &read("/a")),
+        world.parents_to_list(client, OpCode::FilteredList, &all),
     ];
-    assert_eq!(found, [Some("/a".into()), Some("/a".into())]);
+    assert_eq!(found, [["/a"], ["/a"]]);
     let found = [
-        world.parent_to_list(other, OpCode::GetChildren, &read("/")),
-        world.parent_to_list(other, OpCode::GetData, &read("/a")),
-        world.parent_to_list(other, OpCode::FilteredList, &all),
-        world.parent_to_list(client, OpCode::FilteredList, &some),
+        world.parents_to_list(other, OpCode::GetChildren, &read("/")),
+        world.parents_to_list(other, OpCode::GetData, &read("/a")),
+        world.parents_to_list(other, OpCode::FilteredList, &all),
+        world.parents_to_list(client, OpCode::FilteredList, &some),
     ];
-    assert_eq!(found, [None, None, None, None]);
+    assert!(found.concat().is_empty(), "{found:?}");
     hide(&mut world, "/a");
-    let hidden = world.parent_to_list(other, OpCode::GetChildren, &read("/a"));
-    assert_eq!(hidden, None);
+    let hidden = world.parents_to_list(other, OpCode::GetChildren, &read("/a"));
+    assert!(hidden.is_empty());
+}
+
+#[test]
+fn lists_in_a_multi_read_are_copied_ahead_and_show_later_changes() {
+    let (mut world, clickhouse, names) = with_long_list();
+    let [other, single] = [(); 2].map(|()| world.connect().0);
+    create(&mut world, &["/b", "/c"]);
+    for name in &names {
+        create(&mut world, &[&format!("/b/b{name}")]);
+    }
+    world.set(other, "/c", &[7; 100_000]);
+    let parts = [
+        (OpCode::GetChildren, "/b"),
+        (OpCode::GetData, "/c"),
+        (OpCode::GetChildren, "/a"),
+        (OpCode::GetChildren, "/"),
+        (OpCode::GetChildren, "/b"),
+    ];
+    let and = |parts: Parts, &(op, path)| parts.and(op, &read(path));
+    let request = parts.iter().fold(Parts::default(), and);
+    for (client, deleted) in [(clickhouse, &names[1500]), (other, &names[1600])] {
+        let parents = world.parents_to_list(client, OpCode::MultiRead, &request);
+        assert_eq!(parents, ["/b", "/a", "/b"]);
+        world.lend_listings(client, &parents);
+        world.delete(other, &format!("/a/{deleted}"));
+        world.sync();
+        let alone = parts.map(|(op, path)| {
+            let body = ask(&mut world, single, op, &read(path)).body;
+            [MultiHeader::result(op).to_bytes(), body].concat()
+        });
+        let expected = [alone.concat(), MultiHeader::END.to_bytes()].concat();
+        assert!(ask(&mut world, client, OpCode::MultiRead, &request).body == expected);
+    }
+}
+
+#[test]
+fn lists_that_are_copied_ahead_count_for_the_limit_of_a_multi_read() {
+    let (mut world, clickhouse, _) = with_long_list();
+    let (other, _) = world.connect();
+    let and = |parts: Parts, _| parts.and(OpCode::GetChildren, &read("/a"));
+    let request = (0..1000).fold(Parts::default(), and);
+    let most = NodeConfig::default().output_limit / 2_000_000;
+    for (client, refusal) in [
+        (clickhouse, ErrorCode::BadArguments),
+        (other, ErrorCode::MarshallingError),
+    ] {
+        let parents = world.parents_to_list(client, OpCode::MultiRead, &request);
+        assert_eq!(parents.len(), most);
+        let code = outcome(&mut world, client, OpCode::MultiRead, &request);
+        assert_eq!(code, refusal);
+    }
 }

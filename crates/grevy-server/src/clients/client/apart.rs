@@ -224,24 +224,31 @@ impl Client {
         }
     }
 
-    /// Handles the first frame. Copies the names of a very long list first, in slices, so that writes go on.
+    /// Handles the first frame. Copies the names of very long lists first, in slices, so that writes go on.
     fn handle_long<'b>(&self, bytes: &'b [u8], since: Time) -> Asked<'b> {
         let handle = |spent| self.handle_frames(bytes, since, Most::OneLong { spent });
         let asked = handle(Duration::ZERO);
-        let Some(path) = &asked.parent else {
+        if asked.parents.is_empty() {
             return asked;
-        };
-        let (mut listing, began) = (Listing::default(), self.shared.clock.time());
+        }
+        let began = self.shared.clock.time();
+        let listings = asked.parents.iter().map(|path| self.copy_names(path));
+        let listings = listings.collect();
+        self.wire().conn.lend_listings(Some(listings));
+        let asked = handle(self.shared.clock.time() - began);
+        // The leader, a parent or the permission may be gone by now.
+        self.wire().conn.lend_listings(None);
+        asked
+    }
+
+    fn copy_names(&self, parent: &str) -> Listing {
+        let mut listing = Listing::default();
         let mut copy_slice = || {
             let (tree, _long) = self.shared.tree.read_long();
-            tree.get(path).is_some_and(|it| listing.advance(&it))
+            tree.get(parent).is_some_and(|it| listing.advance(&it))
         };
         while copy_slice() {}
-        self.wire().conn.lend_listing(Some(listing));
-        let asked = handle(self.shared.clock.time() - began);
-        // The leader, the parent or the permission may be gone by now.
-        self.wire().conn.lend_listing(None);
-        asked
+        listing
     }
 
     /// Handles the first of the received requests, which has waited since `since`. Returns the rest to

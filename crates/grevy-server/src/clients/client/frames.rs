@@ -275,8 +275,8 @@ impl<'b> Frames<'_, 'b> {
             return Some(Next::Later);
         }
         if self.is_apart() {
-            self.asked.parent = self.wire.conn.parent_to_list(frame, self.view);
-            return self.asked.parent.as_ref().map(|_| Next::LongRead);
+            self.asked.parents = self.wire.conn.parents_to_list(frame, self.view);
+            return (!self.asked.parents.is_empty()).then_some(Next::LongRead);
         }
         if !apart::takes_long(op, frame, &self.wire.conn, self.view) {
             return None;
@@ -426,8 +426,8 @@ pub(super) struct Asked<'b> {
     connect: Option<Connect>,
     /// A request for the events that the client has missed.
     look_back: Option<Ask>,
-    /// The path of a znode whose very many children the next request lists. Their names are to be copied first.
-    pub(super) parent: Option<String>,
+    /// The paths of znodes whose very many children the next request lists. Their names are to be copied first.
+    pub(super) parents: Vec<String>,
     pub(super) next: Next,
 }
 
