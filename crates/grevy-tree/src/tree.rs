@@ -480,7 +480,7 @@ impl Tree {
     pub(crate) fn register_path(&mut self, id: u32, path: &str) {
         // The size of a path that is not ASCII is less than its bytes.
         self.longest_path = self.longest_path.max(path.len());
-        self.quotas.created(path);
+        self.quotas.created(path, ());
         self.update_foreign(id, path);
     }
 

@@ -39,9 +39,9 @@ pub struct Pending {
     digest: i64,
     /// The unsettled records of ephemeral znodes, by owner.
     ephemerals: BTreeSet<(SessionId, u32)>,
-    /// Quotas with a record of their limits. Records of limits and usage are removed when they are
+    /// Quotas with a record of their limits, each with the record's place. Records of limits and usage are removed when they are
     /// settled, because usage is counted by applying transactions, not decided here.
-    pub(super) quotas: Quotas,
+    pub(super) quotas: Quotas<u32>,
     /// The changes of quotas' usage that the tree has yet to count.
     pub(super) usage: ProposedUsage,
     /// The state before the current multi.
@@ -271,6 +271,24 @@ impl Pending {
         }
     }
 
+    /// Returns `path` or its nearest ancestor that will have limits after all proposed transactions.
+    pub(super) fn nearest_quota<'p>(&self, tree: &Tree, path: &'p str) -> Option<&'p str> {
+        if self.quotas.paths().is_empty() {
+            return tree.quotas.nearest(path);
+        }
+        let changed: Vec<_> = self.quotas.along(path).collect();
+        let proposed = changed
+            .iter()
+            .rfind(|(_, place)| self.records[*place].znode.is_some());
+        let is_unchanged = |len: &usize| changed.binary_search_by_key(len, |it| it.0).is_err();
+        let applied = tree.quotas.along(path).map(|(len, ())| len);
+        let len = applied
+            .filter(is_unchanged)
+            .last()
+            .max(proposed.map(|it| it.0))?;
+        path.get(..len)
+    }
+
     /// Records the new state of a znode after the transaction `zxid`; `None` if it is deleted.
     /// `old_digest`: the znode's part of the tree's digest until then.
     pub(super) fn write(
@@ -305,7 +323,7 @@ impl Pending {
             || (record.znode.as_ref()).is_some_and(|znode| matches!(znode.acl, PendingAcl::New(_)));
         let must_settle = record.is_quota || is_large || session.is_some();
         if record.is_quota && found.is_none() {
-            self.quotas.created(at.path);
+            self.quotas.created(at.path, place);
         }
         let was_unsettled = found.is_some() && before.0 > self.applied;
         let old_session = owner(tree.config(), before.1.as_ref().filter(|_| was_unsettled));
@@ -504,7 +522,7 @@ impl Pending {
         for record in self.records.iter() {
             let at = Hashed::new(tree, &record.path);
             let place = self.records.find(at.hash, at.path).unwrap();
-            quotas.created(&record.path);
+            quotas.created(&record.path, place);
             if record.zxid > self.applied {
                 let session = owner(tree.config(), record.znode.as_ref());
                 ephemerals.extend(session.map(|session| (session, place)));
@@ -513,6 +531,9 @@ impl Pending {
         }
         assert_eq!(self.ephemerals, ephemerals);
         assert_eq!(self.quotas.paths(), quotas.paths());
+        for path in quotas.paths() {
+            assert!(self.quotas.along(path).eq(quotas.along(path)), "{path}");
+        }
     }
 }
 

@@ -42,6 +42,18 @@ pub(super) struct RecentQuota {
 }
 
 impl Quota {
+    /// Reads the quota of `subject`. Returns `None` if its limits or its usage znode are missing.
+    pub(super) fn of(pending: &Pending, tree: &Tree, subject: &str) -> Option<Self> {
+        let limits = pending.look(tree, Hashed::new(tree, &limits_path(subject)))?;
+        let usage_path = usage_path(subject);
+        Some(Self {
+            subject: subject.into(),
+            limits: limits_in(limits.limits()),
+            usage: Usage::read(pending, tree, &usage_path)?,
+            usage_path,
+        })
+    }
+
     /// Returns the usage after the proposed transactions. `None`: the tree has yet to count it for
     /// the first time.
     pub(super) fn used(&self, pending: &Pending) -> Option<Amount> {
@@ -126,39 +138,15 @@ impl Preparer<'_> {
         }
     }
 
-    /// Like [`quota`], but does not read the same znodes again.
+    /// Finds the quota for `path`: its own or that of the nearest ancestor with limits. Does not read the same znodes again.
     fn quota(&self, path: &str) -> Option<Rc<Quota>> {
-        let (subject, recent) = (nearest(self.pending, self.tree, path)?, &self.recent_quota);
+        let subject = self.pending.nearest_quota(self.tree, path)?;
+        let recent = &self.recent_quota;
         self.spoil_draft();
         let known = recent.quota.take();
         let known = known.filter(|quota| !recent.is_outdated && quota.subject == subject);
-        let found = known.or_else(|| quota(self.pending, self.tree, subject).map(Rc::new));
+        let found = known.or_else(|| Quota::of(self.pending, self.tree, subject).map(Rc::new));
         recent.quota.set(found.clone());
         found
     }
-}
-
-/// Finds the quota for `path`: its own or that of the nearest ancestor with limits. The root has no
-/// quota. Returns `None` also if the usage znode is missing.
-pub(super) fn quota(pending: &Pending, tree: &Tree, mut path: &str) -> Option<Quota> {
-    loop {
-        let subject = nearest(pending, tree, path)?;
-        if let Some(limits) = pending.look(tree, Hashed::new(tree, &limits_path(subject))) {
-            let usage_path = usage_path(subject);
-            return Some(Quota {
-                subject: subject.into(),
-                limits: limits_in(limits.limits()),
-                usage: Usage::read(pending, tree, &usage_path)?,
-                usage_path,
-            });
-        }
-        // The limits are about to be deleted; try the ancestors.
-        path = &path[..subject.rfind('/')?];
-    }
-}
-
-/// Returns `path` or its nearest ancestor with applied or proposed limits.
-fn nearest<'p>(pending: &Pending, tree: &Tree, path: &'p str) -> Option<&'p str> {
-    // Both are prefixes of the path, so the greater one is the longer one.
-    pending.quotas.nearest(path).max(tree.quotas.nearest(path))
 }

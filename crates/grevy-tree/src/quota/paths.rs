@@ -8,36 +8,36 @@ use alloc::vec::Vec;
 /// The number of the root's level.
 const ROOT: u64 = 0;
 
-/// The paths that have a quota, which is a limits znode.
+/// The paths that have a quota, which is a limits znode. Each has a note of type `T`.
 #[derive(Debug, Default)]
-pub(crate) struct Quotas {
+pub(crate) struct Quotas<T = ()> {
     paths: BTreeSet<Box<str>>,
     /// These paths as a tree of names: the levels below each level that has any. Nested maps would need a deep stack.
-    below: BTreeMap<u64, BTreeMap<Box<str>, Level>>,
+    below: BTreeMap<u64, BTreeMap<Box<str>, Level<T>>>,
     /// The number of the newest level.
     newest: u64,
 }
 
 /// A path with a quota, or an ancestor of one.
 #[derive(Debug)]
-struct Level {
+struct Level<T> {
     number: u64,
-    has_quota: bool,
+    quota: Option<T>,
 }
 
 /// A level that a path passes.
-struct Step<'p> {
+struct Step<'p, T> {
     /// The number of the level above.
     above: u64,
     name: &'p str,
     /// The place in the path where the name ends.
     end: usize,
-    has_quota: bool,
+    quota: Option<T>,
 }
 
-impl Quotas {
+impl<T: Copy> Quotas<T> {
     /// Records a new znode.
-    pub(crate) fn created(&mut self, path: &str) {
+    pub(crate) fn created(&mut self, path: &str, note: T) {
         let Some(subject) = limits_of(path) else {
             return;
         };
@@ -49,10 +49,12 @@ impl Quotas {
                 self.newest += 1;
                 Level {
                     number: self.newest,
-                    has_quota: false,
+                    quota: None,
                 }
             });
-            level.has_quota |= end == subject.len();
+            if end == subject.len() {
+                level.quota = Some(note);
+            }
             above = level.number;
         }
     }
@@ -71,8 +73,8 @@ impl Quotas {
                 return;
             };
             if let Some(level) = siblings.get_mut(name) {
-                level.has_quota &= end < subject.len();
-                if !level.has_quota && !self.below.contains_key(&level.number) {
+                level.quota.take_if(|_| end == subject.len());
+                if level.quota.is_none() && !self.below.contains_key(&level.number) {
                     siblings.remove(name);
                 }
             }
@@ -89,8 +91,13 @@ impl Quotas {
         if self.paths.is_empty() {
             return None;
         }
-        let last = self.line(path).filter(|step| step.has_quota).last()?;
-        path.get(..last.end)
+        path.get(..self.along(path).last()?.0)
+    }
+
+    /// Returns the length and the note of each of these paths that is `path` or its ancestor, from the top.
+    pub(crate) fn along(&self, path: &str) -> impl Iterator<Item = (usize, T)> {
+        self.line(path)
+            .filter_map(|step| Some((step.end, step.quota?)))
     }
 
     /// Returns all paths.
@@ -99,14 +106,14 @@ impl Quotas {
     }
 
     /// Returns the levels along a path, from the top.
-    fn line<'p>(&self, path: &'p str) -> impl Iterator<Item = Step<'p>> {
+    fn line<'p>(&self, path: &'p str) -> impl Iterator<Item = Step<'p, T>> {
         names(path).scan(ROOT, |above, (name, end)| {
             let level = self.below.get(above)?.get(name)?;
             Some(Step {
                 above: core::mem::replace(above, level.number),
                 name,
                 end,
-                has_quota: level.has_quota,
+                quota: level.quota,
             })
         })
     }
@@ -135,7 +142,7 @@ mod tests {
         let mut quotas = Quotas::default();
         assert_eq!(quotas.nearest("/a"), None);
         for path in ["/a", "/a/b/c"] {
-            quotas.created(&format!("{QUOTA}{path}{LIMITS}"));
+            quotas.created(&format!("{QUOTA}{path}{LIMITS}"), ());
         }
         for (path, expected) in [
             ("/a", Some("/a")),
@@ -150,7 +157,7 @@ mod tests {
         }
         // Add paths that sort next to each other but are not related.
         for path in ["/a/b-c", "/a/b/c/d/e", "/a/b/ca"] {
-            quotas.created(&format!("{QUOTA}{path}{LIMITS}"));
+            quotas.created(&format!("{QUOTA}{path}{LIMITS}"), ());
         }
         for (path, expected) in [
             ("/a/b/x", Some("/a")),
@@ -178,7 +185,7 @@ mod tests {
             for (path, is_created) in &changes {
                 let limits = format!("{QUOTA}{path}{LIMITS}");
                 if *is_created {
-                    quotas.created(&limits);
+                    quotas.created(&limits, ());
                     expected.insert(path.as_str());
                 } else {
                     quotas.deleted(&limits);

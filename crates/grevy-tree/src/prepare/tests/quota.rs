@@ -248,3 +248,34 @@ fn creates_before_usage_is_counted_count_later() {
     leader.apply_one();
     assert_eq!(leader.propose("create /a/d"), "error QuotaExceeded");
 }
+
+/// The number of records that a multi examines which deletes the limits of so many nested quotas, and then writes below them.
+fn work_below_deleted_limits(depth: usize) -> usize {
+    let mut leader = limited("count=-1,bytes=-1=;byteHardLimit=9");
+    let (mut parts, mut path) = (Vec::new(), String::from("/a"));
+    for _ in 0..depth {
+        path.push_str("/b");
+        let quota = format!("/zookeeper/quota{path}");
+        let (limits, usage) = (quota.clone() + "/zookeeper_limits", "/zookeeper_stats");
+        for created in [&path, &quota, &limits, &(quota.clone() + usage)] {
+            leader.propose(&format!("create {created}"));
+        }
+        parts.push(format!("delete {limits}"));
+    }
+    leader.apply_all();
+    parts.extend((0..depth).map(|number| format!("create {path}/{number}")));
+    parts.push(format!("setData {path} data=12345"));
+    let before = leader.pending.examined();
+    let txn = leader.propose(&format!("multi {}", parts.join(" + ")));
+    assert!(
+        txn.contains("QuotaExceeded"),
+        "the limit of /a holds: {txn}"
+    );
+    leader.pending.examined() - before
+}
+
+#[test]
+fn deleted_limits_of_nested_quotas_are_passed_over_in_one_walk() {
+    let [few, many] = [20, 80].map(work_below_deleted_limits);
+    assert!(many < 5 * few, "{few} records, then {many}");
+}

@@ -53,7 +53,8 @@ enum Known {
 
 fn known(leader: &Leader, path: &str) -> Known {
     let (pending, tree) = (&leader.pending, &leader.tree);
-    match crate::prepare::quota::quota(pending, tree, path) {
+    let subject = pending.nearest_quota(tree, path);
+    match subject.and_then(|it| crate::prepare::quota::Quota::of(pending, tree, it)) {
         None => Known::NoUsage,
         Some(quota) => match quota.used(pending) {
             None => Known::Uncounted,
