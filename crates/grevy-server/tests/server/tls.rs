@@ -194,6 +194,30 @@ fn the_end_of_tls_inside_a_long_write_ends_the_connection() {
 }
 
 #[test]
+fn a_part_of_a_record_is_progress_of_a_long_write() {
+    let scene = Scene::new();
+    let server = TestServer::new("tls-progress", &scene.lines());
+    let mut stream = scene.session("alice", server.address);
+    let served = server.parts.serving.clients.all().pop().expect("a client");
+    let set = Client::set_frame("/", &vec![0; 200_000]);
+    stream.write_all(&set[..100_000]).expect("it is taken");
+    stream.flush().expect("it is taken");
+    let held = || served.wire().held.bytes();
+    server.wait_until(|| held() >= 100_000, "the first part is counted");
+    let mut record = Vec::new();
+    let mut writer = stream.conn.writer();
+    writer.write_all(&set[100_000..110_000]).expect("room");
+    stream.conn.write_tls(&mut record).expect("a record");
+    // The last whole record may still count during the first round.
+    for part in record.chunks(100).take(3) {
+        let progress = || served.wire().held.last_progress();
+        let before = progress();
+        stream.sock.write_all(part).expect("it is taken");
+        server.wait_until(|| progress() > before, "the bytes count as progress");
+    }
+}
+
+#[test]
 fn handshakes_count_until_they_are_complete() {
     let scene = Scene::new();
     let server = TestServer::new("tls-handshakes", &scene.lines());

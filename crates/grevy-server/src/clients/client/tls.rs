@@ -245,6 +245,9 @@ impl Serve {
     pub(super) fn take_decrypted(&mut self, plain: &[u8], now: Time) -> io::Result<()> {
         if !plain.is_empty() {
             self.take(plain, now)?;
+        } else if self.client.wire().held.has_input() {
+            // A slow client needs longer for one record than it may stand still.
+            self.account();
         }
         // Requests that wait are handled first, and a four-letter word is answered.
         match self.state == State::Fresh && self.client.has_ended_tls() {
