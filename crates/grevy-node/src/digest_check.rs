@@ -12,6 +12,11 @@ use grevy_zab::Output as PeerOutput;
 const DISTRUST_INTERVAL: Duration = Duration::from_secs(15 * 60);
 
 impl Node {
+    /// Whether this server has left a leader whose digest differed, and no digest has agreed since. Either state may be the wrong one.
+    pub fn differs_from_leader(&self) -> bool {
+        self.distrusted.is_some() && !self.digests_agreed
+    }
+
     /// Compares the state's digest with the leader's. Returns whether applying can go on. After a
     /// mismatch, a learner first checks whether only the character set of the leader's paths may
     /// differ. If the data differs, it stops serving and has its state replaced by the leader's:

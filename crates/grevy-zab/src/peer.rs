@@ -151,7 +151,7 @@ pub struct Peer {
     /// The time until which this server lets others lead, because its electors did not reach it.
     yields_until: Option<Time>,
     refusals: Option<Refusals>,
-    /// The leader whose snapshot had no room, and when this server joins that leader again.
+    /// The leader whose snapshot had no room or whose state differs, and when this server joins that leader again.
     put_off: Option<(ServerId, Time)>,
 }
 

@@ -59,3 +59,31 @@ fn a_second_wrong_state_soon_after_is_not_replaced() {
     cluster.run_until("it is there", SECONDS, |c| c.exists(at, "/b"));
     assert!(cluster.serves(at) && cluster.exists(at, "/second"));
 }
+
+#[test]
+fn a_leader_with_a_wrong_state_is_replaced_and_gets_that_of_the_others() {
+    for seed in 1..40 {
+        let (mut cluster, leader, writer) = started(seed);
+        cluster.corrupt(leader, "/rot");
+        cluster.create(leader, writer, "/a");
+        cluster.run_for(Duration::from_secs(1));
+        let next = cluster.leader().filter(|it| *it != leader);
+        let next = next.unwrap_or_else(|| panic!("seed {seed}: no other leader"));
+        cluster.connect(next);
+        cluster.run_for(Duration::from_secs(5));
+        let is_right = |at| cluster.serves(at) && !cluster.exists(at, "/rot");
+        assert!((0..4).all(is_right), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_learner_that_the_quorum_needs_is_repaired_at_once() {
+    let (mut cluster, leader, writer) = started(1);
+    let at = (leader + 1) % 3;
+    cluster.kill((leader + 2) % 3);
+    cluster.finish_all();
+    cluster.corrupt(at, "/rot");
+    cluster.create(leader, writer, "/a");
+    cluster.run_until("it stops serving", SECONDS, |c| !c.serves(at));
+    cluster.run_within("it serves", Duration::from_secs(1), |c| c.serves(at));
+}

@@ -148,4 +148,8 @@ impl Reports for Driver {
     fn makes_way(&self) -> bool {
         self.with_node(|node, _| node.peer().makes_way())
     }
+
+    fn differs_from_leader(&self) -> bool {
+        self.with_node(|node, _| node.differs_from_leader())
+    }
 }

@@ -85,4 +85,8 @@ pub trait Reports: Send + Sync {
     fn origin(&self) -> Origin;
     /// Whether the history here is to be marked as incomplete before the leader's replaces it.
     fn makes_way(&self) -> bool;
+    /// Whether the state here is replaced because the leader's has another digest.
+    fn differs_from_leader(&self) -> bool {
+        false
+    }
 }

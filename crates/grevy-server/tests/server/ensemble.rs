@@ -504,6 +504,10 @@ fn uncommitted_transactions_are_removed() {
 
 /// Leaves a server nothing but a snapshot of all its data.
 fn keep_only_a_snapshot(ensemble: &Ensemble, id: usize) {
+    keep_only_a_changed_snapshot(ensemble, id, |_| {});
+}
+
+fn keep_only_a_changed_snapshot(ensemble: &Ensemble, id: usize, change: fn(&mut [u8])) {
     let file = ensemble.directory.join(format!("{id}.cfg"));
     let arguments = Arguments::parse([file.display().to_string()]);
     let loaded = config::load(&arguments, &OnDisk).expect("a good configuration");
@@ -512,6 +516,7 @@ fn keep_only_a_snapshot(ensemble: &Ensemble, id: usize) {
     let info = recovered.tree.start_snapshot();
     let mut body = Vec::new();
     while recovered.tree.snapshot_slice(1000, &mut body) {}
+    change(&mut body);
     for file in fs::read_dir(ensemble.data(id)).expect("a directory") {
         let file = file.expect("a file");
         let name = file.file_name().into_string().expect("a name");
@@ -550,6 +555,32 @@ fn data_is_replaced_if_transactions_cannot_be_removed() {
     ensemble.start(other);
     ensemble.wait(other);
     ensemble.compare(other, leader);
+}
+
+/// A learner cannot know whether its own data is wrong, or the leader's.
+#[test]
+fn data_with_another_digest_is_set_aside_before_it_is_replaced() {
+    let mut ensemble = Ensemble::new("other-digest", "");
+    let (leader, other) = ensemble.roles();
+    let mut client = ensemble.client(leader);
+    client.create("/node", b"kept", 0);
+    client.create("/later", b"", 0);
+    ensemble.compare(other, leader);
+    ensemble.stop(other);
+    keep_only_a_changed_snapshot(&ensemble, other, |body| {
+        let at = body.windows(4).position(|part| part == b"kept");
+        body[at.expect("the value")] = b'w';
+    });
+    ensemble.start(other);
+    ensemble.wait(other);
+    client.create("/next", b"x", 0);
+    let digest = |id: usize| ensemble.get(id).parts.tree.read().digest();
+    let is_replaced = || digest(other) == digest(leader);
+    ensemble.get(other).wait_until(is_replaced, "the repair");
+    assert_kept(&ensemble, other);
+    let aside = ensemble.directory.join(format!("{other}/set-aside"));
+    let copies = fs::read_dir(aside).expect("what it gave up is set aside");
+    assert_eq!(copies.count(), 1);
 }
 
 #[test]

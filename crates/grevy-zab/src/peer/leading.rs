@@ -10,7 +10,11 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
+use core::time::Duration;
 use grevy_proto::{Epoch, ServerId, Zxid};
+
+/// Time for which a learner leaves out a leader with another state. Other learners may apply the same transaction later.
+const TIME_TO_MEET: Duration = Duration::from_secs(2);
 
 impl Peer {
     /// The zxid of the next proposal.
@@ -83,10 +87,15 @@ impl Peer {
     }
 
     /// Leaves the leader, because the state of this learner does not match its history. That leader
-    /// or the next sends a snapshot.
+    /// or the next sends a snapshot. The leader's state may be the wrong one, so the learners that leave get time to elect another leader.
     pub fn distrust(&mut self, now: Time, why: &str) {
-        if let Role::Learning(_) = self.role {
+        if let Role::Learning(learner) = &self.role {
             self.common.distrusted = true;
+            let (leader, until) = (learner.leader, now + TIME_TO_MEET);
+            match self.votes() {
+                true => self.unreachable.leave_out(leader, until),
+                false => self.put_off = Some((leader, until)),
+            }
             self.step_down(now, why);
         }
     }

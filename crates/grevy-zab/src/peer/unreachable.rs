@@ -28,6 +28,12 @@ impl Unreachable {
         self.0 = Some(Failed { server, until });
     }
 
+    /// Leaves a leader out at once, for another reason.
+    pub fn leave_out(&mut self, server: ServerId, until: Time) {
+        let until = Some(until);
+        self.0 = Some(Failed { server, until });
+    }
+
     /// Notes that a leader was found.
     pub fn found(&mut self, leader: ServerId) {
         self.0.take_if(|failed| failed.server != leader);

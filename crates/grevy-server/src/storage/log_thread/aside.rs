@@ -43,6 +43,10 @@ pub(super) fn before_truncation(
 
 /// Whether this server has only lagged behind, and loses nothing by the leader's state `next`.
 pub(super) fn is_included(shared: &Shared, log: &Log, next: &Arrived) -> bool {
+    // The leader's state may be the wrong one.
+    if shared.node.differs_from_leader() {
+        return false;
+    }
     // The node's lock comes before the tree's.
     let makes_way = shared.node.makes_way();
     let (goes_on, applied) = {
