@@ -191,11 +191,11 @@ impl Run {
 
     /// Gives a connection the events behind `from`, if its client may read the znodes. `index`: this run's index.
     /// Returns the number of bytes that count towards a [`BURST`].
-    fn send<'a>(
-        &'a self,
+    fn send(
+        &self,
         (index, from): (usize, Mark),
         shared: Option<&Arc<SharedFrames>>,
-        reader: &mut Reader<'a>,
+        reader: &mut Reader<'_>,
         to: &mut Connection,
     ) -> usize {
         let (bytes, count) = match index.cmp(&from.run) {

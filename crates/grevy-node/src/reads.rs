@@ -149,7 +149,7 @@ pub(crate) fn answer_with_gap<'t, W: Watches>(
     let record_start = caller.output.len();
     let result = match result {
         Ok(()) if op == OpCode::Ping => Ok(None),
-        Ok(()) => record(caller, &Checker::default(), op, &mut reader, view),
+        Ok(()) => record(caller, &Checker::for_one_client(), op, &mut reader, view),
         Err(error) => Err(error.into()),
     };
     let (code, gap) = match result {
@@ -541,7 +541,7 @@ pub(crate) fn restore_watches<W: Watches>(
     view: View<'_, W>,
     miss: &mut dyn FnMut(EventType, &str),
 ) {
-    let checker = Checker::default();
+    let checker = Checker::for_one_client();
     let mut look = |path: &str| {
         let znode = view.tree.get(path)?;
         let stat = znode.persisted();

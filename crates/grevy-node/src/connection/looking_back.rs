@@ -129,7 +129,7 @@ impl Connection {
         let events = events.filter(|_| hindsight.reaches(back.since));
         let is_known = events.is_some();
         let mut events = events.unwrap_or_default();
-        let checker = Checker::default();
+        let checker = Checker::for_one_client();
         events.retain(|event| {
             let (list, parent_list) = hindsight.lists(event.zxid, event.number);
             let list = match event.kind {

@@ -24,7 +24,7 @@ pub(crate) fn parents_of_long_lists<W>(
     ids: &[Id],
     view: View<'_, W>,
 ) -> Vec<String> {
-    let (checker, mut parents, mut len) = (Checker::default(), Vec::new(), 0);
+    let (checker, mut parents, mut len) = (Checker::for_one_client(), Vec::new(), 0);
     let mut next = match op {
         OpCode::MultiRead => next_part(&mut reader),
         op => Some(op),

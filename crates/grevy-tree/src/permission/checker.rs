@@ -2,28 +2,31 @@
 
 use super::{AccessList, Schemes};
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use core::cell::{Cell, OnceCell};
+use core::cell::{Cell, OnceCell, RefCell};
 use core::slice;
 use grevy_proto::Id;
 use hashbrown::HashTable;
 
 /// Most identities that each check compares one by one.
-const FEW: usize = 12;
+const FEW: usize = 7;
 /// Hashing one entry of a list takes as long as looking up this many hashes in the list.
 const LOOKUPS: usize = 4;
 
-/// Checks permissions in a time that hardly depends on the number of identities. The second check indexes them.
+/// Checks permissions in a time that hardly depends on the number or the length of identities. The second costly check indexes them.
 ///
-/// The index only proposes identities, and [`Schemes::permits`] decides about each. A checker that is used with
+/// The index only proposes identities, and [`Schemes::permits`] decides about each. A default checker that is used with
 /// other identities than at first may therefore refuse too much, but never permits too much.
 #[derive(Debug, Default)]
 pub struct Checker {
+    remembers: bool,
     has_checked: Cell<bool>,
+    checks: Cell<usize>,
     logins: OnceCell<Box<Logins>>,
 }
 
-/// Places of a client's identities.
+/// Places of a client's identities, and their permissions.
 #[derive(Debug)]
 struct Logins {
     /// The seed of the lists that have the same hashes.
@@ -34,39 +37,72 @@ struct Logins {
     others: Vec<usize>,
     /// The identity that last had a permission. Mostly, it has the next one, too.
     recent: Cell<Option<usize>>,
+    /// The answers so far, by the list's serial number and the permission.
+    answers: RefCell<BTreeMap<(u64, i32), bool>>,
 }
 
 impl Checker {
-    /// Returns the same as [`Schemes::permits`].
-    #[inline]
-    pub fn permits(&self, schemes: &Schemes, acl: &AccessList, perm: i32, ids: &[Id]) -> bool {
-        match ids.len() <= FEW || acl.public & perm != 0 || acl.is_empty() {
-            true => schemes.permits(acl, perm, ids),
-            false => self.permits_many(schemes, acl, perm, ids),
+    /// Makes a checker that repeats no costly check. All its checks must be for the same identities.
+    pub fn for_one_client() -> Self {
+        Self {
+            remembers: true,
+            ..Self::default()
         }
     }
 
-    fn permits_many(&self, schemes: &Schemes, acl: &AccessList, perm: i32, ids: &[Id]) -> bool {
+    /// Returns the same as [`Schemes::permits`].
+    #[inline]
+    pub fn permits(&self, schemes: &Schemes, acl: &AccessList, perm: i32, ids: &[Id]) -> bool {
+        let is_short = ids.len() <= FEW && acl.index().is_none();
+        match acl.public & perm != 0 || is_short || acl.is_empty() {
+            true => schemes.permits(acl, perm, ids),
+            false => self.permits_costly(schemes, acl, perm, ids),
+        }
+    }
+
+    /// Returns the number of costly checks since the last call, without those whose answers were known.
+    pub fn take_checks(&self) -> usize {
+        self.checks.take()
+    }
+
+    fn permits_costly(&self, schemes: &Schemes, acl: &AccessList, perm: i32, ids: &[Id]) -> bool {
+        let count = || self.checks.update(|checks| checks + 1);
         // Most requests need only one check.
         if !self.has_checked.replace(true) {
+            count();
             return schemes.permits(acl, perm, ids);
         }
         let logins = self.logins.get_or_init(|| Box::new(Logins::of(ids, acl)));
-        if logins.seed != acl.seed {
+        let check = || {
+            count();
+            logins.permit(schemes, acl, perm, ids)
+        };
+        if !self.remembers {
+            return check();
+        }
+        let mut answers = logins.answers.borrow_mut();
+        *answers.entry((acl.serial, perm)).or_insert_with(check)
+    }
+}
+
+impl Logins {
+    /// Checks a permission by the index.
+    fn permit(&self, schemes: &Schemes, acl: &AccessList, perm: i32, ids: &[Id]) -> bool {
+        if self.seed != acl.seed {
             return schemes.permits(acl, perm, ids);
         }
         let may = |place: usize| {
             let id = ids.get(place);
             let may = id.is_some_and(|id| schemes.permits(acl, perm, slice::from_ref(id)));
             if may {
-                logins.recent.set(Some(place));
+                self.recent.set(Some(place));
             }
             may
         };
-        if logins.recent.get().is_some_and(may) || logins.others.iter().any(|place| may(*place)) {
+        if self.recent.get().is_some_and(may) || self.others.iter().any(|place| may(*place)) {
             return true;
         }
-        let named = &logins.named;
+        let named = &self.named;
         match acl.index().filter(|_| acl.len() * LOOKUPS > named.len()) {
             Some(index) => {
                 let mut proposed = named.iter().filter(|(hash, _)| index.may_give(*hash, perm));
@@ -79,9 +115,7 @@ impl Checker {
             }),
         }
     }
-}
 
-impl Logins {
     /// Indexes the identities with the hashes that `acl` uses.
     fn of(ids: &[Id], acl: &AccessList) -> Self {
         let mut named = HashTable::with_capacity(ids.len());
@@ -102,6 +136,7 @@ impl Logins {
             }
         }
         Self {
+            answers: RefCell::default(),
             seed: acl.seed,
             named,
             others,
@@ -145,13 +180,13 @@ mod tests {
     proptest! {
         #[test]
         fn answers_equal_those_of_single_checks(
-            ids in several(any_id(), 0..120),
+            ids in prop_oneof![several(any_id(), 0..8), several(any_id(), 0..120)],
             lists in several(any_list(), 1..20),
             (digest, x509, sasl) in any::<(bool, bool, bool)>(),
         ) {
             let schemes = Schemes { digest, x509, sasl, any_sasl_user: Some("anybody".into()) };
-            let checker = Checker::default();
-            for list in &lists {
+            let checker = Checker::for_one_client();
+            for list in lists.iter().chain(&lists) {
                 for perm in [1, 2, 4, 8, 16, 17] {
                     let expected = schemes.permits(list, perm, &ids);
                     prop_assert_eq!(checker.permits(&schemes, list, perm, &ids), expected);
@@ -172,5 +207,29 @@ mod tests {
         assert!((0..2).all(|_| checker.permits(&schemes, &list, 1, &ids("first"))));
         assert!(!checker.permits(&schemes, &list, 1, &ids("second")));
         assert!(!checker.permits(&schemes, &list, 1, &ids("first")[..20]));
+    }
+
+    #[test]
+    fn long_lists_that_come_in_turns_are_checked_once_and_a_new_list_gets_its_own_answer() {
+        let ids = [Id::new("digest", "7:hash")];
+        let list = |from: usize| {
+            let id = |number| Id::new("digest", format!("{number}:hash"));
+            let entries = (from..from + 20).map(|it| Acl {
+                perms: 1,
+                id: id(it),
+            });
+            AccessList::new(entries.collect(), 1)
+        };
+        let (checker, schemes) = (Checker::for_one_client(), Schemes::default());
+        let mut lists = [list(0), list(8)];
+        for _ in 0..100 {
+            let answers = lists
+                .each_ref()
+                .map(|it| checker.permits(&schemes, it, 1, &ids));
+            assert_eq!(answers, [true, false]);
+        }
+        assert_eq!(checker.take_checks(), 3);
+        lists[0] = list(8);
+        assert!(!checker.permits(&schemes, &lists[0], 1, &ids));
     }
 }

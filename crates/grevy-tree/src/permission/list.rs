@@ -7,6 +7,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::hash::BuildHasher;
 use core::ops::Deref;
+use core::sync::atomic::{AtomicU64, Ordering};
 use foldhash::quality::FixedState;
 use grevy_proto::acl::perms;
 use grevy_proto::{Acl, Id};
@@ -29,9 +30,11 @@ static NOBODY_ENTRIES: [Acl; 1] = [Acl {
 }];
 
 /// The list that lets everybody do everything.
-pub(crate) static OPEN: AccessList = AccessList::constant(&OPEN_ENTRIES);
+pub(crate) static OPEN: AccessList = AccessList::constant(&OPEN_ENTRIES, 0);
 /// A list that grants nothing to anybody. An empty one would grant everything.
-pub(crate) static NOBODY: AccessList = AccessList::constant(&NOBODY_ENTRIES);
+pub(crate) static NOBODY: AccessList = AccessList::constant(&NOBODY_ENTRIES, 1);
+/// The serial number of the next list.
+static NEXT_SERIAL: AtomicU64 = AtomicU64::new(2);
 
 /// An access control list that is checked fast, however long it is.
 #[derive(Debug)]
@@ -45,6 +48,8 @@ pub struct AccessList {
     pub(super) public: i32,
     /// The seed for hashes of identities.
     pub(super) seed: u64,
+    /// Tells this list from all others. An address would not, because a multi may free a list and make another one.
+    pub(super) serial: u64,
 }
 
 /// The permissions that a list gives, by identity.
@@ -77,17 +82,19 @@ impl AccessList {
             index: is_indexed.then(|| Index::new(&entries, seed)),
             entries: entries.into(),
             seed,
+            serial: NEXT_SERIAL.fetch_add(1, Ordering::Relaxed),
         }
     }
 
     /// Makes a list whose only entry is for everybody.
-    const fn constant(entries: &'static [Acl; 1]) -> Self {
+    const fn constant(entries: &'static [Acl; 1], serial: u64) -> Self {
         Self {
             public: entries[0].perms,
             entries: Cow::Borrowed(entries),
             index: None,
             size: 0,
             seed: 0,
+            serial,
         }
     }
 

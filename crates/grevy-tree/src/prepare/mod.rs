@@ -246,7 +246,7 @@ impl<'a> Preparer<'a> {
             tree,
             context,
             room,
-            checker: Checker::default(),
+            checker: Checker::for_one_client(),
             recent_quota: RecentQuota::default(),
             seen: None,
         }
