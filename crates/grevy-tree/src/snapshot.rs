@@ -178,7 +178,7 @@ impl Progress {
         let mut line = core::mem::take(&mut self.line);
         buffer.drain(..core::mem::take(self.taken.get_mut()));
         self.find_unwritten(id, arena, &mut line);
-        if line.len() > 1 && line.len().saturating_mul(arena.path_len(id)) > FULL {
+        if is_long(&line, arena) {
             self.save_slice(&mut buffer);
             let lineage = Lineage::of(&line, arena);
             self.backlog_len += lineage.bytes();
@@ -317,18 +317,29 @@ impl Progress {
     }
 }
 
+/// Whether the paths or the ancestors' data in a line of znodes would fill a slice.
+fn is_long(line: &[u32], arena: &Arena) -> bool {
+    let [deepest, ancestors @ ..] = line else {
+        return false;
+    };
+    let data = ancestors.iter().map(|&id| arena.node(id).data_len());
+    !ancestors.is_empty()
+        && (line.len().saturating_mul(arena.path_len(*deepest)) > FULL
+            || data.sum::<usize>() > FULL)
+}
+
 /// Source: `DataTree.serializeNodeData`.
 fn write_znode(id: u32, arena: &Arena, out: &mut Vec<u8>) {
     let start = out.len();
     0i32.encode(out);
     let len = arena.write_path(id, out) as i32;
     out[start..start + 4].copy_from_slice(&len.to_be_bytes());
-    write_state(id, arena, out);
+    arena.data(id).encode(out);
+    write_metadata(id, arena, out);
 }
 
-/// Writes all that follows a znode's path.
-fn write_state(id: u32, arena: &Arena, out: &mut Vec<u8>) {
-    arena.data(id).encode(out);
+/// Writes all that follows a znode's data.
+fn write_metadata(id: u32, arena: &Arena, out: &mut Vec<u8>) {
     let node = arena.node(id);
     acl_table::id(node.acl).0.encode(out);
     node.stat().encode(out);
@@ -541,6 +552,27 @@ mod tests {
         let (loaded, longest) = copy(&mut tree, |_| {});
         assert!(longest < 2 * FULL, "{longest}");
         assert_eq!(loaded.digest(), tree.digest());
+    }
+
+    #[test]
+    fn the_long_data_above_a_changed_znode_are_kept_without_a_copy() {
+        let (mut tree, stat) = (tree(), StatPersisted::default());
+        let (mut ids, mut path) = (vec![ROOT], alloc::string::String::new());
+        for level in 0..20 {
+            path += "/a";
+            let data = vec![level; [FULL / 2, 10][usize::from(level % 2)]];
+            ids.push(tree.insert(ids[ids.len() - 1], &path, Some(&data), OPEN, &stat));
+        }
+        let digest = tree.digest();
+        let (loaded, longest) = copy(&mut tree, |tree| {
+            for &id in ids[1..].iter().rev() {
+                tree.preserve(id);
+                tree.replace_data(id, Some(&[99; FULL / 2]));
+            }
+            assert!(tree.snapshot_ahead_len() < FULL / 2);
+        });
+        assert!(longest < 2 * FULL, "{longest}");
+        assert_eq!(loaded.digest(), digest);
     }
 
     #[test]
