@@ -4,6 +4,7 @@
 //! is stored once, with all its watches. The caller that delivers an event checks whether its receiver
 //! may READ the znode.
 
+mod above;
 mod catch_up;
 mod crowd;
 mod forecast;
@@ -23,6 +24,7 @@ pub use leaving::Leaving;
 pub use report::WatchedPaths;
 
 use crate::change::ChangeKind;
+use above::Above;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use foldhash::fast::FixedState;
@@ -132,6 +134,8 @@ pub struct WatchTable {
     examined: usize,
     /// Memory for the watchers of an event; empty between two changes.
     hearers: Vec<WatcherId>,
+    /// Dropped whenever a recursive watch comes or goes.
+    above: Option<Above>,
 }
 
 impl WatchTable {
@@ -150,6 +154,7 @@ impl WatchTable {
             leaving: 0,
             examined: 0,
             hearers: Vec::new(),
+            above: None,
         }
     }
 
@@ -273,16 +278,12 @@ impl WatchTable {
             ChangeKind::Deleted => (EventType::NodeDeleted, IN_DATA_TABLE | IN_CHILD_TABLE),
         };
         let mut hearers = core::mem::take(&mut self.hearers);
-        let mut lists = 0;
-        for id in self.paths.recursive_above(path) {
-            let examined = self.paths.watches(id).append(RECURSIVE, &mut hearers);
-            self.examined = self.examined.wrapping_add(examined);
-            lists += 1;
-        }
-        if let Some(id) = self.paths.find(path) {
-            lists += usize::from(self.fire(id, wanted, &mut hearers));
-        }
-        if lists > 1 {
+        self.watchers_above(path, &mut hearers);
+        let is_watched_above = !hearers.is_empty();
+        if let Some(id) = self.paths.find(path)
+            && self.fire(id, wanted, &mut hearers)
+            && is_watched_above
+        {
             hearers = merge(&hearers);
         }
         if !hearers.is_empty() {
@@ -336,6 +337,7 @@ impl WatchTable {
         self.in_child_table -= lost(old, new, IN_CHILD_TABLE);
         let (more, less) = (lost(new, old, RECURSIVE), lost(old, new, RECURSIVE));
         self.paths.add_recursive(id, more, less);
+        self.above.take_if(|_| more != less);
         self.lasting = self.lasting + more - less;
         let (more, less) = (lost(new, old, PERSISTENT), lost(old, new, PERSISTENT));
         self.add_persistent(id, more, less);

@@ -2,6 +2,7 @@ use super::*;
 use alloc::borrow::Cow;
 use alloc::format;
 use alloc::string::String;
+use alloc::vec;
 use alloc::vec::Vec;
 use grevy_proto::Zxid;
 use grevy_proto::request::{SetWatches, SetWatches2};
@@ -490,6 +491,24 @@ fn a_watcher_of_several_ancestors_is_examined_for_each() {
         assert_eq!(watcher, A)
     });
     assert_eq!(table.examined(), 4);
+}
+
+#[test]
+fn siblings_share_the_search_above_them_until_a_recursive_watch_changes() {
+    let mut table = table("1 recursive /, 1 recursive /a, 1 recursive /a/b");
+    let change = |table: &mut WatchTable, path| {
+        let (before, mut told) = (table.examined(), Vec::new());
+        table.trigger(ChangeKind::DataChanged, path, &mut |it, _, _| {
+            told.push(it.0)
+        });
+        (told, table.examined() - before)
+    };
+    assert_eq!(change(&mut table, "/a/b/c"), (vec![1], 3));
+    assert_eq!(change(&mut table, "/a/b/d"), (vec![1], 1));
+    table.add(WatcherId(2), "/a", WatchMode::PersistentRecursive);
+    assert_eq!(change(&mut table, "/a/b/e"), (vec![1, 2], 4));
+    table.remove_watcher(A);
+    assert_eq!(change(&mut table, "/a/b/f"), (vec![2], 1));
 }
 
 #[test]
