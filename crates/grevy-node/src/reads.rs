@@ -25,7 +25,7 @@ use grevy_proto::{
 };
 use grevy_tree::permission::Checker;
 use grevy_tree::watch::{CatchUp, WatchMode, WatcherId, WatcherType};
-use grevy_tree::{Tree, Znode};
+use grevy_tree::{PathMaker, Tree, Znode};
 
 /// Whether [`answer`] handles the operation.
 pub fn is_read(op: OpCode) -> bool {
@@ -441,17 +441,13 @@ fn get_ephemerals<W>(
     let start = out.len();
     let mut count = 0i32;
     count.encode(out);
+    let mut paths = PathMaker::default();
     for znode in view.tree.ephemeral_znodes(caller.session, 0) {
-        let at = out.len();
-        0i32.encode(out);
-        let len = i32::try_from(znode.write_path(out)).unwrap_or(i32::MAX);
+        let path = paths.path_of(&znode);
         // glibc takes longer to compare with an empty text than this loop takes for all else.
-        match prefix.is_empty() || out[at + 4..].starts_with(prefix.as_bytes()) {
-            true => {
-                out[at..at + 4].copy_from_slice(&len.to_be_bytes());
-                count += 1;
-            }
-            false => out.truncate(at),
+        if prefix.is_empty() || path.starts_with(prefix.as_bytes()) {
+            Some(path).encode(out);
+            count += 1;
         }
     }
     out[start..start + 4].copy_from_slice(&count.to_be_bytes());

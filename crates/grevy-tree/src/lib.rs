@@ -55,4 +55,4 @@ pub use sessions::Sessions;
 pub use snapshot::SnapshotInfo;
 pub use tree::{TURNS, Tree, TreeConfig};
 pub use watch::{WatchMode, WatchTable, WatcherId, WatcherType};
-pub use znode::{AclId, Znode};
+pub use znode::{AclId, PathMaker, Znode};

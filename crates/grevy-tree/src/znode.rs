@@ -211,3 +211,27 @@ impl<'a> Znode<'a> {
         String::from_utf8(path).unwrap_or_default()
     }
 }
+
+/// Makes the paths of many znodes in one state of a tree. Siblings that follow each other share the walk to the root.
+#[derive(Debug, Default)]
+pub struct PathMaker {
+    /// The last znode's parent, and the length of its path with a slash.
+    parent: Option<(u32, usize)>,
+    path: Vec<u8>,
+}
+
+impl PathMaker {
+    /// Returns a znode's path, empty for the root.
+    pub fn path_of(&mut self, znode: &Znode<'_>) -> &[u8] {
+        let arena = &znode.tree.arena;
+        let (parent, name) = (arena.node(znode.id).parent, arena.name(znode.id));
+        if let Some((_, len)) = self.parent.filter(|(last, _)| *last == parent) {
+            self.path.truncate(len);
+            self.path.extend_from_slice(name);
+        } else {
+            self.path.clear();
+            self.parent = Some((parent, znode.write_path(&mut self.path) - name.len()));
+        }
+        &self.path
+    }
+}
