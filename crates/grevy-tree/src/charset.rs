@@ -210,6 +210,20 @@ impl Tree {
         }
     }
 
+    /// Like [`Tree::update_foreign`], after these bits of the checksum have `flipped` with the metadata.
+    /// They are the same in each encoding, so long data need not be read again for each change of a child.
+    pub(crate) fn update_foreign_metadata(&mut self, id: u32, path: &str, flipped: u32) {
+        let known = self.charset().and(self.foreign.as_mut());
+        let known = known.and_then(|foreign| Some((*foreign.differences.get(&id)?, foreign)));
+        let Some((difference, foreign)) = known else {
+            return self.update_foreign(id, path);
+        };
+        let own = self.arena.node(id).digest;
+        let before = i64::from(own ^ flipped) + difference;
+        foreign.set(id, (before ^ i64::from(flipped)) - i64::from(own));
+        self.has_strange_changes = true;
+    }
+
     /// Updates the other digest before the znode `id` at `path` is removed.
     pub(crate) fn remove_foreign(&mut self, id: u32, path: &str) {
         self.has_strange_changes |= !path.is_ascii();
@@ -283,6 +297,18 @@ mod tests {
         assert!(!tree.agrees(seen(&["/a", "/gr??e", "/gr??e/b", "/?"])));
         tree.remove(below, "/größe/b");
         assert!(tree.agrees(seen(&["/a", "/gr??e", "/?"])));
+    }
+
+    #[test]
+    fn the_other_digest_follows_changes_of_metadata() {
+        let (mut tree, mut other) = (tree(), tree());
+        let ids = (insert(&mut tree, "/größe"), insert(&mut other, "/gr??e"));
+        assert_eq!(tree.find_charset(other.digest()), Some(Charset::Ascii));
+        for zxid in (1..50).map(Zxid) {
+            tree.update_stat(ids.0, "/größe", |stat| stat.pzxid = zxid);
+            other.update_stat(ids.1, "/gr??e", |stat| stat.pzxid = zxid);
+            assert!(tree.agrees(other.digest()), "{zxid}");
+        }
     }
 
     #[test]

@@ -554,8 +554,9 @@ impl Tree {
         update(&mut stat);
         node.set_stat(&stat);
         if self.config.digest && digest::counts(path) {
-            self.set_digest(id, digest ^ metadata_change(&before, &stat));
-            self.update_foreign(id, path);
+            let change = metadata_change(&before, &stat);
+            self.set_digest(id, digest ^ change);
+            self.update_foreign_metadata(id, path, change);
         }
     }
 
