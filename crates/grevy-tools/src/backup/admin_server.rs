@@ -6,13 +6,16 @@ use grevy_client::Tls;
 use grevy_proto::HostPort;
 use serde_json::{Map, Value};
 use std::io::{self, Read, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// Largest JSON in an answer, in bytes.
 const MAX_FACTS: usize = 16 << 20;
 /// Longest time without any progress of a snapshot. A server may take a while to write one, or to
-/// compare one with its data.
+/// compare one with its data. Only a server that answers [`PROBE`] meanwhile gets this time.
 const PATIENCE: Duration = Duration::from_secs(900);
+/// A short request that a server answers in any state.
+const PROBE: &str = "/commands/ensemble";
 /// Beginning of the message if no connection could be opened, so that nothing was sent.
 pub const UNREACHED: &str = "cannot connect to the admin server";
 
@@ -25,6 +28,8 @@ pub struct AdminServer {
     patience: Duration,
     /// The header `Authorization`.
     identity: String,
+    /// Whether the server has answered, and was not given up since.
+    answers: AtomicBool,
 }
 
 impl AdminServer {
@@ -44,20 +49,35 @@ impl AdminServer {
                 Some((scheme, secret)) => format!("{scheme} {secret}"),
                 None => "ip".to_owned(),
             },
+            answers: AtomicBool::new(false),
         })
+    }
+
+    /// Whether the server has answered, and was not given up since.
+    pub fn answers(&self) -> bool {
+        self.answers.load(Ordering::Relaxed)
     }
 
     /// Asks for a command's facts. Returns the status with them.
     pub fn facts(&self, command: &str) -> Result<(u16, Map<String, Value>), Failure> {
         let mut answer = Vec::new();
         let nothing = (&mut io::empty() as _, 0);
-        let head = self.exchange("GET", command, nothing, &mut answer, self.patience)?;
+        let head = self.exchange("GET", command, nothing, &mut answer, Wait::Short);
+        let head = head.map_err(|trouble| self.failure(trouble))?;
         Ok((head.status, facts(&answer)))
     }
 
     /// Asks for a snapshot, or another large answer, and writes its body into `into`.
     pub fn get(&self, command: &str, into: &mut dyn Write) -> Result<Head, Failure> {
-        self.exchange("GET", command, (&mut io::empty(), 0), into, PATIENCE)
+        let head = self.exchange("GET", command, (&mut io::empty(), 0), into, Wait::Long);
+        if matches!(head, Err(Trouble::Silent)) && self.answers.swap(false, Ordering::Relaxed) {
+            eprintln!(
+                "grevy: warning: the admin server at {} has stopped answering; the next server is asked, \
+                 if there is one",
+                self.address
+            );
+        }
+        head.map_err(|trouble| self.failure(trouble))
     }
 
     /// Sends `len` bytes of `body` with a command, and returns the status and the facts.
@@ -68,7 +88,8 @@ impl AdminServer {
         len: u64,
     ) -> Result<(u16, Map<String, Value>), Failure> {
         let mut answer = Vec::new();
-        let head = self.exchange("POST", command, (body, len), &mut answer, PATIENCE)?;
+        let head = self.exchange("POST", command, (body, len), &mut answer, Wait::Long);
+        let head = head.map_err(|trouble| self.failure(trouble))?;
         Ok((head.status, facts(&answer)))
     }
 
@@ -78,8 +99,12 @@ impl AdminServer {
         command: &str,
         (body, len): (&mut dyn Read, u64),
         into: &mut dyn Write,
-        limit: Duration,
-    ) -> Result<Head, Failure> {
+        wait: Wait,
+    ) -> Result<Head, Trouble> {
+        let (limit, probe) = match wait {
+            Wait::Short => (self.patience, None),
+            Wait::Long => (PATIENCE, Some(PROBE)),
+        };
         let headers = [
             ("Authorization", self.identity.as_str()),
             ("Content-Type", "application/octet-stream"),
@@ -91,17 +116,40 @@ impl AdminServer {
             headers: &headers,
             body,
             len,
+            probe,
         };
-        let answered = self.http.exchange(request, into, limit);
-        answered.map_err(|trouble| {
-            let at = &self.address;
-            let text = match trouble {
-                Trouble::Unreached(why) => format!("{UNREACHED} at {at}: {why}"),
-                Trouble::Lost(why) => format!("the admin server at {at} fails: {why}"),
-            };
-            Failure::new(Exit::NoServer, text)
-        })
+        let head = self.http.exchange(request, into, limit)?;
+        self.answers.store(true, Ordering::Relaxed);
+        Ok(head)
     }
+
+    fn failure(&self, trouble: Trouble) -> Failure {
+        let at = &self.address;
+        let text = match trouble {
+            Trouble::Unreached(why) => format!("{UNREACHED} at {at}: {why}"),
+            Trouble::Lost(why) => format!("the admin server at {at} fails: {why}"),
+            Trouble::Silent => format!(
+                "the admin server at {at} has stopped answering; check that server and its network"
+            ),
+        };
+        Failure::new(Exit::NoServer, text)
+    }
+}
+
+/// The time that a request gets.
+#[derive(Clone, Copy)]
+enum Wait {
+    /// The time limit for small answers.
+    Short,
+    /// [`PATIENCE`].
+    Long,
+}
+
+/// Returns the servers in their order, but the silent ones last. Each of these costs a long wait.
+pub fn silent_last(servers: &[AdminServer]) -> Vec<&AdminServer> {
+    let (mut answering, silent): (Vec<_>, Vec<_>) = servers.iter().partition(|it| it.answers());
+    answering.extend(silent);
+    answering
 }
 
 fn facts(answer: &[u8]) -> Map<String, Value> {

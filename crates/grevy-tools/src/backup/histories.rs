@@ -128,6 +128,14 @@ impl Histories {
         (chain.end() >= zxid).then(|| chain.until())
     }
 
+    /// Returns the time of a backup whose file was `written` then. The backup has no later write.
+    /// A slow backup gets its file long after its moment, so the log may show an earlier time.
+    pub fn time_of(&self, backup: Zxid, written: Timestamp) -> Timestamp {
+        let history = self.all.values().find(|it| it.has_backup(backup));
+        let left = history.and_then(|history| history.left_by(backup));
+        left.map_or(written, |left| left.min(written))
+    }
+
     /// Whether the latest history has only labels, so that its log cannot begin.
     pub fn lacks_beginning(&self) -> bool {
         !self.labels.is_empty() && self.latest().is_some_and(History::is_empty)

@@ -180,6 +180,13 @@ impl History {
         self.chains.iter().any(|chain| chain.contains(zxid))
     }
 
+    /// Returns a time by which the transaction after `zxid` was decided, if the log has that transaction.
+    pub fn left_by(&self, zxid: Zxid) -> Option<Timestamp> {
+        let mut pieces = self.chains.iter().flat_map(|chain| &chain.0);
+        let next = pieces.find(|piece| (piece.after..piece.last).contains(&zxid))?;
+        Some(next.until)
+    }
+
     /// Adds backups.
     pub fn add(&mut self, backups: impl IntoIterator<Item = Zxid>) {
         self.backups.extend(backups);

@@ -3,10 +3,11 @@
 use crate::exit::Failure;
 use grevy_client::blocking::Thread;
 use grevy_client::{Connector, Stream, Tls};
+use std::fmt;
 use std::io::{self, Read, Write};
 use std::time::Duration;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// Bytes to read or write at a time.
 const CHUNK: usize = 64 << 10;
@@ -18,7 +19,7 @@ const START: usize = 4096;
 /// A way to talk to one HTTP server.
 pub struct HttpServer {
     connector: Connector,
-    /// Time limit for connecting.
+    /// Time limit for connecting, and for the answer to a probe.
     patience: Duration,
     thread: Thread,
 }
@@ -37,6 +38,8 @@ pub struct Request<'a> {
     pub body: &'a mut dyn Read,
     /// Its length in bytes.
     pub len: u64,
+    /// A target that the server answers at once. During a silence, its answer tells a slow server from a frozen one.
+    pub probe: Option<&'a str>,
 }
 
 /// The reason why there is no answer.
@@ -46,6 +49,43 @@ pub enum Trouble {
     Unreached(String),
     /// The connection failed later.
     Lost(String),
+    /// The server has fallen silent, and does not answer a probe either.
+    Silent,
+}
+
+/// The error for [`Trouble::Silent`].
+#[derive(Debug)]
+struct Silence;
+
+impl fmt::Display for Silence {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("the server has stopped answering")
+    }
+}
+
+impl std::error::Error for Silence {}
+
+/// The limits for each step of a request.
+#[derive(Clone, Copy)]
+struct Limit<'a> {
+    /// Longest time without any progress.
+    time: Duration,
+    /// The server, and the whole text of a probe.
+    probe: Option<(&'a HttpServer, &'a str)>,
+}
+
+impl Limit<'_> {
+    /// Waits for one read or write.
+    async fn wait<T>(self, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+        let Some((server, probe)) = self.probe else {
+            return timeout(self.time, step).await?;
+        };
+        tokio::select! {
+            biased;
+            done = timeout(self.time, step) => done?,
+            () = server.await_silence(probe) => Err(io::Error::other(Silence)),
+        }
+    }
 }
 
 /// A place for an answer's content. Keeps the beginning, which may be an error instead.
@@ -115,7 +155,7 @@ impl Head {
 }
 
 impl HttpServer {
-    /// Prepares requests. `patience`: time limit for connecting.
+    /// Prepares requests. `patience`: time limit for connecting, and for the answer to a probe.
     pub fn new(address: &str, tls: Option<Tls>, patience: Duration) -> Result<Self, Failure> {
         let connector = Connector::new(address);
         let mut connector = connector.map_err(|why| Failure::usage(format!("{address}: {why}")))?;
@@ -146,27 +186,62 @@ impl HttpServer {
             headers,
             body,
             len,
+            probe,
         } = request;
-        let mut head =
-            format!("{method} {target} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n");
-        for (name, value) in headers {
-            head += &format!("{name}: {value}\r\n");
-        }
-        head += &format!("Content-Length: {len}\r\n\r\n");
+        let head_of = |method: &str, target: &str, len: u64| {
+            let mut head =
+                format!("{method} {target} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n");
+            for (name, value) in headers {
+                head += &format!("{name}: {value}\r\n");
+            }
+            head + &format!("Content-Length: {len}\r\n\r\n")
+        };
+        let head = head_of(method, target, len);
+        let probe = probe.map(|target| head_of("GET", target, 0));
+        let limit = Limit {
+            time: limit,
+            probe: probe.as_deref().map(|probe| (self, probe)),
+        };
         let opened = self
             .thread
             .wait(async { timeout(self.patience, self.connector.open_stream()).await? });
         let mut stream = opened.map_err(|error| Trouble::Unreached(reason(&error)))?;
         let done = self.thread.wait(async {
-            let sent = send(&mut stream, &head, body, limit).await;
+            let sent = match send(&mut stream, &head, body, limit).await {
+                Err(error) if is_silence(&error) => return Err(error),
+                sent => sent,
+            };
             match receive(&mut stream, into, limit).await {
                 Ok(head) => Ok(head),
                 // The server may have closed the connection before it had everything.
                 Err(error) => Err(sent.err().unwrap_or(error)),
             }
         });
-        done.map_err(|error| Trouble::Lost(reason(&error)))
+        done.map_err(|error| match is_silence(&error) {
+            true => Trouble::Silent,
+            false => Trouble::Lost(reason(&error)),
+        })
     }
+
+    /// Sends `probe` after each pause, and returns once the server does not answer.
+    async fn await_silence(&self, probe: &str) {
+        loop {
+            sleep(self.patience).await;
+            let ask = async {
+                let mut stream = self.connector.open_stream().await?;
+                stream.write_all(probe.as_bytes()).await?;
+                stream.flush().await?;
+                stream.read_u8().await
+            };
+            if !matches!(timeout(self.patience, ask).await, Ok(Ok(_))) {
+                return;
+            }
+        }
+    }
+}
+
+fn is_silence(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|inner| inner.is::<Silence>())
 }
 
 fn reason(error: &io::Error) -> String {
@@ -180,23 +255,23 @@ async fn send(
     stream: &mut Box<dyn Stream>,
     head: &str,
     body: &mut dyn Read,
-    limit: Duration,
+    limit: Limit<'_>,
 ) -> io::Result<()> {
     stream.write_all(head.as_bytes()).await?;
     let mut chunk = vec![0; CHUNK];
     loop {
         let len = body.read(&mut chunk)?;
         if len == 0 {
-            return stream.flush().await;
+            return limit.wait(stream.flush()).await;
         }
-        timeout(limit, stream.write_all(&chunk[..len])).await??;
+        limit.wait(stream.write_all(&chunk[..len])).await?;
     }
 }
 
 async fn receive(
     stream: impl AsyncRead + Unpin,
     into: &mut dyn Write,
-    limit: Duration,
+    limit: Limit<'_>,
 ) -> io::Result<Head> {
     let mut reader = BufReader::with_capacity(CHUNK, stream);
     let head = loop {
@@ -232,7 +307,7 @@ async fn receive(
     }
 }
 
-async fn read_head(reader: &mut (impl AsyncBufRead + Unpin), limit: Duration) -> io::Result<Head> {
+async fn read_head(reader: &mut (impl AsyncBufRead + Unpin), limit: Limit<'_>) -> io::Result<Head> {
     let no_http = || io::Error::other("it does not answer with HTTP; check the port");
     let mut text = String::new();
     while text.len() < MAX_HEAD {
@@ -254,11 +329,11 @@ async fn read_head(reader: &mut (impl AsyncBufRead + Unpin), limit: Duration) ->
 /// Reads a line with its end. It is empty at the end of the stream.
 async fn read_line(
     reader: &mut (impl AsyncBufRead + Unpin),
-    limit: Duration,
+    limit: Limit<'_>,
 ) -> io::Result<String> {
     let mut line = Vec::new();
     let mut rest = reader.take(MAX_HEAD as u64);
-    timeout(limit, rest.read_until(b'\n', &mut line)).await??;
+    limit.wait(rest.read_until(b'\n', &mut line)).await?;
     Ok(String::from_utf8_lossy(&line).into_owned())
 }
 
@@ -267,13 +342,13 @@ async fn copy(
     reader: &mut (impl AsyncRead + Unpin),
     into: &mut dyn Write,
     len: u64,
-    limit: Duration,
+    limit: Limit<'_>,
 ) -> io::Result<u64> {
     let mut left = len;
     let mut chunk = vec![0; CHUNK];
     while left > 0 {
         let most = usize::try_from(left).map_or(CHUNK, |left| left.min(CHUNK));
-        match timeout(limit, reader.read(&mut chunk[..most])).await?? {
+        match limit.wait(reader.read(&mut chunk[..most])).await? {
             0 => break,
             len => {
                 into.write_all(&chunk[..len])?;
@@ -313,7 +388,11 @@ mod tests {
         ] {
             let thread = Thread::start().expect("a thread");
             let mut into = Vec::new();
-            let received = receive(answer.as_bytes(), &mut into, Duration::from_secs(5));
+            let limit = Limit {
+                time: Duration::from_secs(5),
+                probe: None,
+            };
+            let received = receive(answer.as_bytes(), &mut into, limit);
             let head = thread.wait(received);
             let text = String::from_utf8(into).expect("text");
             let found = head.map(|head| (head.status, &*text)).map_err(drop);

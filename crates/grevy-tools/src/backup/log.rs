@@ -1,7 +1,7 @@
 //! Adds to a place what its log lacks, so that any moment can be brought back.
 
 use super::admin;
-use super::admin_server::AdminServer;
+use super::admin_server::{AdminServer, silent_last};
 use super::histories::Histories;
 use super::history::{Chain, FOLDER, History, Piece};
 use super::http::{Head, Output};
@@ -113,6 +113,20 @@ pub fn follow(
     Ok(copy(place, sources, start)?.or(missing))
 }
 
+/// Asks the servers to keep their old logs for a copy that follows after `again`.
+pub fn hold(servers: &[AdminServer], again: Duration) {
+    // A server notes the time, and then refuses this zxid without reading its log.
+    let command = format!(
+        "transactions?after={}&again={}",
+        Zxid(i64::MAX),
+        again.as_secs()
+    );
+    for server in servers.iter().filter(|server| server.answers()) {
+        // Ignores errors: the next copy tells if a part of the log is missing.
+        let _ = server.facts(&command);
+    }
+}
+
 /// Whether a server has decided `zxid` later than `time`. A server that does not tell it shows nothing.
 pub fn is_decided_after(server: &AdminServer, zxid: Zxid, time: Timestamp) -> bool {
     let command = format!("transactions?after={zxid}");
@@ -134,7 +148,7 @@ fn time_in(head: &Head, name: &str) -> Option<Timestamp> {
 /// Copies the log from the first server that has it. Returns why no server did.
 fn copy(place: &Place, sources: Sources<'_>, start: Start<'_>) -> Result<Option<Gap>, Failure> {
     let (mut first, mut apart) = (None, None);
-    for server in sources.servers {
+    for server in silent_last(sources.servers) {
         match copy_from(place, server, start, sources.again) {
             Ok(()) => return Ok(None),
             Err(Why::Place(failure)) => return Err(failure),

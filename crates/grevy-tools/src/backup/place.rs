@@ -6,12 +6,18 @@ use crate::exit::Failure;
 use crate::interrupt;
 use grevy_storage::{Disk, RealDisk};
 use jiff::Timestamp;
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The beginning of an address in a store.
 pub const SCHEME: &str = "s3://";
+
+/// Files and directories to remove if a signal ends this process. A backup and a copy of the log may both have some.
+/// Their names repeat, so the set stays small.
+static UNFINISHED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
 /// A file in a place.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,6 +43,19 @@ pub fn remove(path: &Path) -> Result<(), Failure> {
     let removed = RealDisk.remove_gently(path);
     RealDisk.wait_for_room();
     removed.map_err(|error| Failure::file(path, "delete", &error.cause))
+}
+
+/// Ignores poisoning: no panic can leave the set half changed.
+fn unfinished_paths() -> MutexGuard<'static, BTreeSet<PathBuf>> {
+    UNFINISHED.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Removes the paths that [`Place::tidy_at_end`] has noted.
+pub fn tidy() {
+    for path in unfinished_paths().iter() {
+        // Ignores errors, because the process ends.
+        let _ = fs::remove_file(path).or_else(|_| fs::remove_dir_all(path));
+    }
 }
 
 impl Place {
@@ -150,11 +169,7 @@ impl Place {
             Self::Folder(_) => None,
             Self::Store(_, scratch) => Some(scratch.path().to_owned()),
         };
-        interrupt::listen(move || {
-            for path in unfinished.into_iter().chain(scratch) {
-                // Ignores errors, because the process ends.
-                let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path));
-            }
-        })
+        unfinished_paths().extend(unfinished.into_iter().chain(scratch));
+        interrupt::listen(tidy)
     }
 }

@@ -138,18 +138,24 @@ impl Source {
     /// Shows the backups, the oldest first, and the moments that the log covers.
     pub fn show(&self, is_json: bool, out: &mut dyn Write) -> Result<Exit, Failure> {
         let (place, backups, histories) = self.open()?;
-        let mut backups: Vec<Item> = backups.into_values().collect();
-        backups.sort_by_key(|backup| backup.written);
+        let dated = |(zxid, item): (Zxid, Item)| (histories.time_of(zxid, item.written), item);
+        let mut backups: Vec<_> = backups.into_iter().map(dated).collect();
+        backups.sort_by_key(|(time, _)| *time);
         let spans = histories.spans();
         if is_json {
-            for Item {
-                name,
-                bytes,
-                written,
-            } in backups
+            for (
+                time,
+                Item {
+                    name,
+                    bytes,
+                    written,
+                },
+            ) in backups
             {
                 let file = place.show(&name);
-                let line = json!({ "file": file, "bytes": bytes, "written": written.to_string() });
+                let line = json!({
+                    "file": file, "bytes": bytes, "written": written.to_string(), "time": time.to_string(),
+                });
                 output::line(out, &line)?;
             }
             for span in spans {
@@ -165,14 +171,9 @@ impl Source {
         if backups.is_empty() {
             writeln!(out, "there are no backups in {}", self.backup)?;
         }
-        for Item {
-            name,
-            bytes,
-            written,
-        } in backups
-        {
-            let written = moment::show(written);
-            writeln!(out, "{written}  {bytes:>12} bytes  {}", place.show(&name))?;
+        for (time, Item { name, bytes, .. }) in backups {
+            let time = moment::show(time);
+            writeln!(out, "{time}  {bytes:>12} bytes  {}", place.show(&name))?;
         }
         for span in spans {
             writeln!(out, "every moment from {}", moment::show_span(&span))?;

@@ -271,6 +271,7 @@ impl Store {
             headers: &headers,
             body,
             len,
+            probe: None,
         };
         let answered = self.http.exchange(request, &mut output, PATIENCE);
         let Output { start, failure, .. } = output;
@@ -286,6 +287,7 @@ impl Store {
                     format!("cannot connect to the store at {}: {why}", self.host())
                 }
                 Trouble::Lost(why) => format!("the store at {} fails: {why}", self.host()),
+                Trouble::Silent => format!("the store at {} has stopped answering", self.host()),
             };
             let text = format!("{why}. Check AWS_ENDPOINT_URL, and whether the store runs");
             Failure::new(Exit::NoServer, text)

@@ -1,11 +1,11 @@
 //! `grevy backup`: takes backups of a running ensemble, and follows its log.
 
 use super::admin::{self, Admin};
-use super::admin_server::AdminServer;
+use super::admin_server::{AdminServer, silent_last};
 use super::histories::Histories;
 use super::history::FOLDER;
 use super::log::{self, Gap, Sources};
-use super::place::Place;
+use super::place::{self, Place};
 use super::prune::{self, Pruned, delete_old};
 use super::receive::Received;
 use super::schedule::Schedule;
@@ -25,6 +25,8 @@ use serde_json::{Map, Value, json};
 use std::fs;
 use std::io::{Read as _, Write};
 use std::path::Path;
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::thread;
 use std::time::{Duration, Instant};
 
 /// Options of `grevy backup`.
@@ -66,13 +68,21 @@ pub struct Arguments {
     admin: Admin,
 }
 
+impl Arguments {
+    /// The time between two copies of the log, if these are regular.
+    fn log_pause(&self) -> Option<Duration> {
+        let every = self.every.filter(|_| !self.no_log)?;
+        Some(every.min(self.log_every))
+    }
+}
+
 /// Takes a backup, or one after the other.
 pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> {
     let Some(every) = arguments.every else {
         return back_up(arguments, out).map(|()| Exit::Done);
     };
     // Signals must also end an attempt whose server hangs.
-    interrupt::listen(|| {})?;
+    interrupt::listen(place::tidy)?;
     let events = Events::in_background()?;
     // A failure that lasts is told once between two backups.
     let mut told = None;
@@ -90,10 +100,7 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
             if matches!(failure.exit, Exit::ClosedPipe | Exit::Interrupted) {
                 return Err(failure);
             }
-            if told.as_ref() != Some(&failure) {
-                eprintln!("grevy: {failure}; another attempt follows");
-            }
-            told = Some(failure);
+            tell_once(failure, &mut told);
         }
         out.flush()?;
         let pause = match arguments.no_log {
@@ -108,6 +115,14 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
     }
 }
 
+/// Prints a failure, unless it was the last one `told`.
+fn tell_once(failure: Failure, told: &mut Option<Failure>) {
+    if told.as_ref() != Some(&failure) {
+        eprintln!("grevy: {failure}; another attempt follows");
+    }
+    *told = Some(failure);
+}
+
 fn back_up(arguments: &Arguments, out: &mut dyn Write) -> Result<(), Failure> {
     let place = Place::open(&arguments.place)?;
     // Finds a wrong bucket or wrong credentials before a server takes a snapshot for nothing.
@@ -115,7 +130,8 @@ fn back_up(arguments: &Arguments, out: &mut dyn Write) -> Result<(), Failure> {
     let servers = arguments.admin.quietest()?;
     // The servers may delete old logs once they have a new snapshot.
     let before = add_log(arguments, &place, &servers, None)?;
-    let taken = take(&place, &servers, before.is_none() && !arguments.no_log);
+    let is_continued = before.is_none() && !arguments.no_log;
+    let taken = while_following(arguments, &servers, || take(&place, &servers, is_continued));
     let missing = match &taken {
         Ok(taken) => {
             let after = add_log(arguments, &place, &servers, Some(&taken.name));
@@ -143,7 +159,7 @@ fn back_up(arguments: &Arguments, out: &mut dyn Write) -> Result<(), Failure> {
         }
     })?;
     let Pruned { deleted, warning } = match arguments.keep {
-        Some(keep) => delete_old(&place, keep as usize, &name)?,
+        Some(keep) => while_following(arguments, &[], || delete_old(&place, keep as usize, &name))?,
         None => Pruned::default(),
     };
     if let Some(warning) = &warning {
@@ -178,13 +194,51 @@ fn add_log(
     match arguments.no_log {
         true => Ok(None),
         false => {
-            let again = arguments.every.map(|it| it.min(arguments.log_every));
+            let again = arguments.log_pause();
             log::follow(place, Sources { servers, again }, taken)
         }
     }
 }
 
-/// Copies the log between two backups.
+/// Does a part of a backup that may take long, while another thread goes on with the regular copies of the log.
+///
+/// The `holders` keep their log from the beginning of the work on. A first backup needs that, because its log
+/// can only be copied afterwards. So does a copy whose server fails.
+fn while_following<T>(
+    arguments: &Arguments,
+    holders: &[AdminServer],
+    work: impl FnOnce() -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let Some(pause) = arguments.log_pause() else {
+        return work();
+    };
+    let (working, end) = channel::<()>();
+    let copy = move || {
+        let (begin, mut told) = (Instant::now(), None);
+        loop {
+            log::hold(holders, begin.elapsed() + pause);
+            if end.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
+                return;
+            }
+            match follow(arguments) {
+                Ok(()) => {}
+                Err(failure) if failure.exit == Exit::Interrupted => return,
+                Err(failure) => tell_once(failure, &mut told),
+            }
+        }
+    };
+    thread::scope(|scope| {
+        // Dropping the sender ends the thread.
+        let _working = working;
+        let started = thread::Builder::new()
+            .name("log".to_owned())
+            .spawn_scoped(scope, copy);
+        started.map_err(|error| Failure::usage(format!("cannot start a thread: {error}")))?;
+        work()
+    })
+}
+
+/// Copies the log once.
 fn follow(arguments: &Arguments) -> Result<(), Failure> {
     let place = Place::open(&arguments.place)?;
     let servers = arguments.admin.quietest()?;
@@ -206,7 +260,7 @@ struct Taken {
 /// the log in the place.
 fn take(place: &Place, servers: &[AdminServer], is_continued: bool) -> Result<Taken, Failure> {
     let mut first = None;
-    for server in servers {
+    for server in silent_last(servers) {
         match take_from(server, place, is_continued) {
             Ok(taken) => {
                 place.publish(&taken.name)?;

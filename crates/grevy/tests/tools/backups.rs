@@ -11,7 +11,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 /// Starts a server with an admin port, and returns it with the option for that port.
-fn start(name: &str) -> (TestServer, String) {
+pub fn start(name: &str) -> (TestServer, String) {
     start_with(name, "")
 }
 
@@ -276,7 +276,7 @@ impl Life {
 }
 
 /// Counts the old and the new znodes in the state of a moment, or returns the message.
-fn znodes_at(folder: &str, moment: &str) -> Result<[usize; 2], String> {
+pub fn znodes_at(folder: &str, moment: &str) -> Result<[usize; 2], String> {
     let file = format!("{folder}/saved");
     let _ = fs::remove_file(&file);
     let (code, _, told) = finish(grevy(&["restore", folder, "--at", moment, "--save", &file]));

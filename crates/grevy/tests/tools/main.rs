@@ -16,6 +16,7 @@ mod patience;
 mod quotas;
 mod readers;
 mod recipes;
+mod slow_backups;
 mod test_server;
 mod tls;
 mod trials;
