@@ -165,7 +165,8 @@ impl Store {
             held: Arc::new(Mutex::new(held)),
             begun: Arc::default(),
         };
-        let (log, epochs, mut recovered) = store.recover(visitor)?;
+        let (mut log, epochs, mut recovered) = store.recover(visitor)?;
+        log.bookmarks = store.bookmarks.clone();
         if let recovery::Start::History {
             snapshot: Some((path, _, info)),
             ..
@@ -411,8 +412,10 @@ impl Store {
             max_bytes,
             is_patient,
         };
-        let max_entry = self.options.log.max_entry;
-        log::read_range(&*self.disk, &self.dirs.logs(), max_entry, max_count, range)
+        let (logs, max_entry) = (self.dirs.logs(), self.options.log.max_entry);
+        self.bookmarks.with(after, |bookmark| {
+            log::read_range(&*self.disk, &logs, max_entry, max_count, range, bookmark)
+        })
     }
 
     /// Copies the transactions after `after` up to `until`, for a backup: as many as fit into
@@ -464,7 +467,16 @@ impl Store {
     ) -> Result<(), DiskError> {
         let _reading = self.readers.begin(from);
         let (logs, snapshots) = (self.dirs.logs(), self.snapshot_zxids()?);
-        log::visit_range(&*self.disk, &logs, from, until, &snapshots, visit)
+        self.bookmarks.with(from, |bookmark| {
+            log::visit_range(
+                &*self.disk,
+                &logs,
+                from..=until,
+                &snapshots,
+                bookmark,
+                visit,
+            )
+        })
     }
 
     /// Removes the `initialize` files, so that the server cannot begin a second time. Must be

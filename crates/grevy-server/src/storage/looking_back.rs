@@ -82,9 +82,11 @@ fn run(shared: &Shared) {
 /// Reads the log for a search. Also returns whether the time has run out.
 fn search(shared: &Shared, mut search: Search) -> (Search, bool) {
     let (from, until) = search.range();
-    let end = Instant::now() + PATIENCE;
+    // Older transactions in the same file cost the client none of its time.
+    let mut end = None;
     let (mut bytes, mut is_late) = (0, false);
     let visited = shared.store.visit_log(from, until, &mut |zxid, entry| {
+        let end = *end.get_or_insert_with(|| Instant::now() + PATIENCE);
         search.take(zxid, entry);
         bytes += entry.len();
         if bytes >= MUCH {

@@ -1,4 +1,4 @@
-//! Remembers where copies of the log ended, so that the next ones need not read the file from its start.
+//! Remembers places in the log, so that readers need not begin at the start of a file. The writer and earlier readers leave them.
 
 use super::LogReader;
 use crate::disk::{Disk, DiskError};
@@ -6,10 +6,12 @@ use crate::names;
 use grevy_proto::Zxid;
 use std::collections::VecDeque;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Most bookmarks. Each follower of the log needs its latest one.
-const MOST: usize = 64;
+const MOST: usize = 256;
+/// Bytes between two bookmarks of the writer.
+pub(super) const SPACING: u64 = 16 << 20;
 
 /// The position of a record. It is only a hint: the file may have changed since.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,19 +29,26 @@ pub(crate) struct Bookmarks(Arc<Mutex<VecDeque<Bookmark>>>);
 impl Bookmarks {
     /// Calls `read` with the nearest bookmark up to `zxid`, and remembers where it has moved that.
     pub(crate) fn with<T>(&self, zxid: Zxid, read: impl FnOnce(&mut Option<Bookmark>) -> T) -> T {
-        let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let all = lock();
+        let all = self.lock();
         let earlier = all.iter().filter(|bookmark| bookmark.zxid <= zxid);
         let mut bookmark = earlier.max_by_key(|bookmark| bookmark.zxid).copied();
         drop(all);
         let result = read(&mut bookmark);
         if let Some(bookmark) = bookmark {
-            let mut all = lock();
-            all.retain(|other| other.zxid != bookmark.zxid);
-            all.push_front(bookmark);
-            all.truncate(MOST);
+            self.add(bookmark);
         }
         result
+    }
+
+    pub(super) fn add(&self, bookmark: Bookmark) {
+        let mut all = self.lock();
+        all.retain(|other| other.zxid != bookmark.zxid);
+        all.push_front(bookmark);
+        all.truncate(MOST);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, VecDeque<Bookmark>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

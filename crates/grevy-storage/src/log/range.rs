@@ -4,11 +4,12 @@
 use super::bookmarks::{self, Bookmark};
 use super::chain::Chain;
 use super::files::files;
-use super::{LogReader, Step, record};
+use super::{Step, record};
 use crate::disk::{Disk, DiskError};
+use crate::header;
 use crate::pace::Pieces;
-use crate::{header, names};
 use grevy_proto::Zxid;
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,13 +56,14 @@ pub(crate) fn read(
     max_entry: usize,
     max_count: usize,
     range: Range<'_>,
+    bookmark: &mut Option<Bookmark>,
 ) -> Result<Option<Entries>, DiskError> {
     if range.least_count() > max_count {
         return Ok(None);
     }
     let mut bytes = 0;
     let mut entries = Entries::new();
-    let walked = walk(disk, dir, range, &mut None, &mut |zxid, entry| {
+    let walked = walk(disk, dir, range, bookmark, &mut |zxid, entry| {
         bytes += entry.len() as u64;
         let fits =
             entry.len() <= max_entry && bytes <= range.max_bytes && entries.len() < max_count;
@@ -226,18 +228,17 @@ fn try_walk(
     })
 }
 
-/// Calls `visit` with each transaction from `from` on, or from the first one behind that which the log
-/// has, up to `until`. Each follows the one before. Ends early where the log does not show that, or if
-/// `visit` returns false.
+/// Calls `visit` with each transaction among `zxids`, from the first one that the log has. Each follows the one before.
+/// Ends early where the log does not show that, or if `visit` returns false. Begins at `bookmark`, and moves it past all earlier ones.
 pub(crate) fn visit(
     disk: &dyn Disk,
     dir: &Path,
-    from: Zxid,
-    until: Zxid,
+    zxids: RangeInclusive<Zxid>,
     snapshots: &[Zxid],
+    bookmark: &mut Option<Bookmark>,
     visit: &mut dyn FnMut(Zxid, &[u8]) -> bool,
 ) -> Result<(), DiskError> {
-    match try_visit(disk, dir, from, until, snapshots, visit) {
+    match try_visit(disk, dir, zxids, snapshots, bookmark, visit) {
         // The file was purged meanwhile, or may not be read.
         Err(error) if error.is_out_of_reach() => Ok(()),
         other => other,
@@ -247,17 +248,17 @@ pub(crate) fn visit(
 fn try_visit(
     disk: &dyn Disk,
     dir: &Path,
-    from: Zxid,
-    until: Zxid,
+    zxids: RangeInclusive<Zxid>,
     snapshots: &[Zxid],
+    bookmark: &mut Option<Bookmark>,
     visit: &mut dyn FnMut(Zxid, &[u8]) -> bool,
 ) -> Result<(), DiskError> {
-    let files = files(disk, dir)?;
+    let ((from, until), files) = (zxids.into_inner(), files(disk, dir)?);
     let start = files.iter().rposition(|&file| file <= from).unwrap_or(0);
     let mut chain = Chain::new(disk, dir, from, snapshots)?;
     let mut has_begun = false;
     for &file in files.get(start..).unwrap_or_default() {
-        let mut reader = LogReader::open(disk, &dir.join(names::log(file)))?;
+        let mut reader = bookmarks::open(disk, dir, file, *bookmark)?;
         loop {
             let record = match reader.read()? {
                 Step::Record(record) => record,
@@ -267,6 +268,8 @@ fn try_visit(
                 }
             };
             if record.zxid < from {
+                let (offset, zxid) = (record.offset, record.zxid);
+                *bookmark = Some(Bookmark { file, offset, zxid });
                 continue;
             }
             // The log may have been purged up to here, but damage may hide what comes first.

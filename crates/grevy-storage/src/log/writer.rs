@@ -2,6 +2,7 @@
 
 use super::ahead::{Ahead, Upkeep};
 use super::blocks::Blocks;
+use super::bookmarks::{Bookmark, Bookmarks, SPACING};
 use super::take_over::open_own;
 use super::{LogOptions, record};
 use crate::apart;
@@ -50,6 +51,8 @@ pub struct Log {
     ends_file: bool,
     /// The next file, and finished ones.
     pub(super) ahead: Ahead,
+    /// Shared with the readers.
+    pub(crate) bookmarks: Bookmarks,
     failed: Option<LogError>,
 }
 
@@ -204,6 +207,7 @@ impl Log {
             buf: Blocks::default(),
             closed: None,
             ends_file: false,
+            bookmarks: Bookmarks::default(),
             failed: None,
         };
         if let Some((name, end)) = resume.file {
@@ -451,8 +455,14 @@ impl Log {
                 }
             }
             active.is_named = true;
+            let offset = active.end;
             active.end += bytes as u64;
             end = active.end;
+            // The first batch of a file begins with the header.
+            if offset > 0 && offset / SPACING < end / SPACING {
+                let (file, zxid) = (active.name, self.first_pending);
+                self.bookmarks.add(Bookmark { file, offset, zxid });
+            }
             if let Some(mark) = &mut self.mark {
                 mark.set(Mark {
                     file: Some(active.name),

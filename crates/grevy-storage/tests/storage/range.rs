@@ -165,6 +165,29 @@ fn followers_of_a_long_log_read_only_what_is_new() {
 }
 
 #[test]
+fn the_first_readers_of_a_long_log_begin_near_their_transactions() {
+    let (disk, mut opened) = begun();
+    for zxid in (1..=70).map(|n| z(0, n)) {
+        let mut entry = entry(zxid);
+        entry.resize(1 << 20, 0);
+        opened.log.append(zxid, &entry).unwrap();
+        opened.log.commit().unwrap();
+    }
+    // A reader that passed this place would end there.
+    disk.rot(path("log.1"), |data| data[5 << 20] ^= 1);
+    let (store, mut seen) = (&opened.store, Vec::new());
+    let entries = store.read_log(z(0, 20), z(0, 22), u64::MAX).unwrap();
+    assert_eq!(entries.map(|it| it.len()), Some(2));
+    let mut see = |zxid: Zxid, _: &[u8]| {
+        seen.push(zxid.counter());
+        true
+    };
+    store.visit_log(z(0, 18), z(0, 19), &mut see).unwrap();
+    store.visit_log(z(0, 69), z(0, 70), &mut see).unwrap();
+    assert_eq!(seen, [18, 19, 69, 70]);
+}
+
+#[test]
 fn a_patient_read_of_a_long_log_finds_the_same_transactions() {
     let (_disk, mut opened) = begun();
     append(&mut opened.log, (1..=20_000).map(|n| z(0, n)));
