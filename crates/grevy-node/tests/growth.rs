@@ -198,6 +198,23 @@ fn multi_of_checks_of_a_znode_with_a_long_access_list() {
 }
 
 #[test]
+fn loading_a_snapshot_with_a_long_access_list_in_pieces() {
+    let prepare = |size| {
+        let (mut world, mut body) = (with_long_list(size).0, Vec::new());
+        world.tree.start_snapshot();
+        while world.tree.snapshot_slice(100, &mut body) {}
+        (world, body)
+    };
+    check(prepare, |world, body| {
+        let mut loader = grevy_tree::Loader::new(world.tree.config().clone(), Zxid(1));
+        for piece in body.chunks(200) {
+            loader.feed(piece).unwrap();
+        }
+        assert_eq!(loader.finish().unwrap().digest(), world.tree.digest());
+    });
+}
+
+#[test]
 fn multi_of_checks_of_a_znode_with_one_long_entry_in_its_access_list() {
     let prepare = |size| {
         let mut world = World::with(config());

@@ -43,8 +43,17 @@ pub struct BodyParser {
     state: State,
     /// The beginning of an item whose end has not come yet.
     held: Vec<u8>,
+    list: Unfinished,
     /// Most bytes of one item; 0: [`DEFAULT_MAX_ITEM`].
     max_item: usize,
+}
+
+/// The access control list that is being read. It may have megabytes, which must not be parsed again with each piece.
+#[derive(Debug, Default)]
+struct Unfinished {
+    id: i64,
+    entries: Vec<Acl>,
+    bytes: usize,
 }
 
 /// Longer than any node that a default Java server reads back: two fields of twice
@@ -58,6 +67,8 @@ enum State {
     Sessions(usize),
     AclCount,
     Acls(usize),
+    /// Entries of a list, and the number of further lists.
+    Entries(usize, usize),
     Nodes,
     Done,
 }
@@ -99,7 +110,7 @@ impl BodyParser {
             0 => DEFAULT_MAX_ITEM,
             limit => limit,
         };
-        match self.held.len() > limit {
+        match self.held.len() + self.list.bytes > limit {
             true => Err(Rejected(format!("an item is longer than {limit} bytes"))),
             false => Ok(Fed::More),
         }
@@ -117,7 +128,7 @@ impl BodyParser {
                 return Ok(reader.rest());
             }
             let mut attempt = reader;
-            match self.state.next(&mut attempt) {
+            match self.state.next(&mut attempt, &mut self.list) {
                 Ok((state, found)) => {
                     self.state = state;
                     reader = attempt;
@@ -133,7 +144,11 @@ impl BodyParser {
 }
 
 impl State {
-    fn next<'a>(self, reader: &mut Reader<'a>) -> Result<(Self, Option<Item<'a>>), DecodeError> {
+    fn next<'a>(
+        self,
+        reader: &mut Reader<'a>,
+        list: &mut Unfinished,
+    ) -> Result<(Self, Option<Item<'a>>), DecodeError> {
         Ok(match self {
             Self::SessionCount => (Self::Sessions(count(reader)?), None),
             Self::Sessions(0) => (Self::AclCount, None),
@@ -148,9 +163,19 @@ impl State {
             Self::AclCount => (Self::Acls(count(reader)?), None),
             Self::Acls(0) => (Self::Nodes, None),
             Self::Acls(left) => {
-                let id = reader.long()?;
-                let list = Vec::decode(reader)?;
-                (Self::Acls(left - 1), Some(Item::Acl { id, list }))
+                list.id = reader.long()?;
+                let entries = reader.vector_len()?.unwrap_or(0);
+                (Self::Entries(entries, left - 1), None)
+            }
+            Self::Entries(0, lists) => {
+                let Unfinished { id, entries, .. } = std::mem::take(list);
+                (Self::Acls(lists), Some(Item::Acl { id, list: entries }))
+            }
+            Self::Entries(left, lists) => {
+                let before = reader.rest().len();
+                list.entries.push(Acl::decode(reader)?);
+                list.bytes += before - reader.rest().len();
+                (Self::Entries(left - 1, lists), None)
             }
             Self::Nodes => {
                 let path = Cow::decode(reader)?;
@@ -173,4 +198,29 @@ impl State {
 fn count(reader: &mut Reader<'_>) -> Result<usize, DecodeError> {
     let count = reader.int()?;
     usize::try_from(count).map_err(|_| DecodeError::NegativeLength(count))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use grevy_proto::Encode as _;
+
+    #[test]
+    fn a_list_in_pieces_comes_whole_and_counts_as_one_item_for_the_limit() {
+        let list = vec![Acl::OPEN; 100];
+        let counts = [0, 1].map(|count: i32| count.to_bytes()).concat();
+        let body = [counts, 7i64.to_bytes(), list.to_bytes(), "/".to_bytes()].concat();
+        for (limit, is_accepted) in [(body.len(), true), (body.len() / 2, false)] {
+            let (mut parser, mut lists) = (BodyParser::new(limit), 0);
+            let mut see = |item: Item<'_>| {
+                let (id, list) = (7, list.clone());
+                assert_eq!(item, Item::Acl { id, list });
+                lists += 1;
+                Ok(())
+            };
+            let mut pieces = body.chunks(10);
+            let is_read = pieces.all(|piece| parser.feed(piece, &mut see).is_ok());
+            assert_eq!((is_read, lists == 1), (is_accepted, is_accepted));
+        }
+    }
 }

@@ -25,6 +25,8 @@ pub struct BodyDecoder {
     digest: bool,
     /// The path of the last znode's parent, because siblings come one after another.
     last_parent: Option<Vec<u8>>,
+    /// The number of the list that is being read, and its entries so far.
+    list: (i64, Vec<Acl>),
     /// The number of znodes so far.
     znodes: u64,
     /// The length of the body, if known; `None` after the number of znodes was estimated.
@@ -71,6 +73,11 @@ enum Part {
     AclCount,
     /// Access control lists; this many are left, at least one.
     Acls(i32),
+    /// Entries of a list, of which this many are left, and so many further lists. A list may have megabytes.
+    Entries {
+        left: usize,
+        lists: i32,
+    },
     Znodes,
     End,
 }
@@ -117,6 +124,7 @@ impl BodyDecoder {
             hasher: PathHasher::new(config.hash_seed),
             digest: config.digest,
             last_parent: None,
+            list: (0, Vec::new()),
             znodes: 0,
             len: None,
         }
@@ -230,6 +238,10 @@ impl BodyDecoder {
             Part::Sessions(left) => self.session(left, &mut ahead, batch),
             Part::AclCount => ahead.int().map(|count| self.part = Part::acls(count)),
             Part::Acls(left) => self.acl(left, &mut ahead, batch),
+            Part::Entries { left, lists } => Acl::decode(&mut ahead).map(|entry| {
+                self.list.1.push(entry);
+                self.expect_entries(left - 1, lists, batch);
+            }),
             Part::Znodes => self.znode(&mut ahead, batch),
             Part::End => Ok(()),
         };
@@ -271,12 +283,25 @@ impl BodyDecoder {
         batch: &mut Batch,
     ) -> Result<(), DecodeError> {
         let id = reader.long()?;
-        if reader.rest().starts_with(&[0xff; 4]) {
-            return Err(DecodeError::Null);
+        let entries = reader.vector_len()?.ok_or(DecodeError::Null)?;
+        if entries > self.field_limit {
+            return Err(DecodeError::Truncated {
+                needed: entries,
+                left: reader.rest().len(),
+            });
         }
-        batch.acls.push((id, Vec::<Acl>::decode(reader)?));
-        self.part = Part::acls(left - 1);
+        self.list.0 = id;
+        self.expect_entries(entries, left - 1, batch);
         Ok(())
+    }
+
+    /// Goes on with the entries that are `left`, or hands the whole list over.
+    fn expect_entries(&mut self, left: usize, lists: i32, batch: &mut Batch) {
+        self.part = Part::Entries { left, lists };
+        if left == 0 {
+            batch.acls.push(core::mem::take(&mut self.list));
+            self.part = Part::acls(lists);
+        }
     }
 
     fn znode(&mut self, reader: &mut Reader<'_>, batch: &mut Batch) -> Result<(), DecodeError> {
