@@ -35,8 +35,8 @@ struct Logins {
     named: HashTable<(u64, usize)>,
     /// All other identities.
     others: Vec<usize>,
-    /// The identity that last had a permission. Mostly, it has the next one, too.
-    recent: Cell<Option<usize>>,
+    /// The named identity that last had a permission. Mostly, it has the next one, too.
+    recent: Cell<Option<(u64, usize)>>,
     /// The answers so far, by the list's serial number and the permission.
     answers: RefCell<BTreeMap<(u64, i32), bool>>,
 }
@@ -93,27 +93,30 @@ impl Logins {
         }
         let may = |place: usize| {
             let id = ids.get(place);
-            let may = id.is_some_and(|id| schemes.permits(acl, perm, slice::from_ref(id)));
-            if may {
-                self.recent.set(Some(place));
-            }
-            may
+            id.is_some_and(|id| schemes.permits(acl, perm, slice::from_ref(id)))
         };
-        if self.recent.get().is_some_and(may) || self.others.iter().any(|place| may(*place)) {
+        // Looking a long name up takes long, unless its hash rules that out.
+        let is_permitted = |&&(hash, place): &&(u64, usize)| {
+            acl.index().is_none_or(|index| index.may_give(hash, perm)) && may(place)
+        };
+        let recent = self.recent.get();
+        if recent.iter().any(|it| is_permitted(&it)) || self.others.iter().any(|it| may(*it)) {
             return true;
         }
         let named = &self.named;
-        match acl.index().filter(|_| acl.len() * LOOKUPS > named.len()) {
-            Some(index) => {
-                let mut proposed = named.iter().filter(|(hash, _)| index.may_give(*hash, perm));
-                proposed.any(|(_, place)| may(*place))
-            }
-            None => acl.iter().filter(|it| it.perms & perm != 0).any(|entry| {
-                let hash = acl.hash(&entry.id);
-                let mut proposed = named.iter_hash(hash).filter(|(own, _)| *own == hash);
-                proposed.any(|(_, place)| may(*place))
-            }),
-        }
+        let found = match acl.index().is_some() && acl.len() * LOOKUPS > named.len() {
+            true => named.iter().find(is_permitted),
+            false => acl
+                .iter()
+                .filter(|it| it.perms & perm != 0)
+                .find_map(|entry| {
+                    let hash = acl.hash(&entry.id);
+                    let mut proposed = named.iter_hash(hash).filter(|(own, _)| *own == hash);
+                    proposed.find(is_permitted)
+                }),
+        };
+        self.recent.set(found.copied().or(recent));
+        found.is_some()
     }
 
     /// Indexes the identities with the hashes that `acl` uses.
