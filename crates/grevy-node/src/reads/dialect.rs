@@ -158,11 +158,16 @@ fn list_with_stat_and_data<W: Watches>(
     }
     let with_data = if *data { &children[..] } else { &[] };
     encode_len(with_data.len(), caller.output);
+    let each = with_data.iter().map(|it| size_of::<i32>() + it.data_len());
+    let len = each.sum();
+    if len > 0 && caller.output.len() - start + len > view.config.output_limit * LONG_LISTS {
+        // The rest of a multiRead is refused, too.
+        caller.looked_at += len / LIST_ENTRY;
+        return Err(TOO_LONG.into());
+    }
+    caller.output.reserve(len);
     for child in with_data {
         child.data().encode(caller.output);
-        if caller.output.len() - start > view.config.output_limit * LONG_LISTS {
-            return Err(TOO_LONG.into());
-        }
     }
     Ok(())
 }
