@@ -23,6 +23,8 @@ const UNNAMED: usize = 40;
 const LONG_PATH: usize = 256;
 /// The number of znodes that a deletion of a subtree counts for besides its own. It looks at all writes under way.
 const SEARCH: usize = 50;
+/// Levels of a deep path that take as long to delete as one more znode.
+const LEVELS: usize = 20;
 /// Weight of each byte in a write that is not long.
 const BYTE: usize = 16;
 /// Further weight of each byte in the parts of a multi, or in an access control list.
@@ -166,10 +168,10 @@ fn events_at(path: &str, watches: &WatchTable) -> usize {
     watches.lasting_for(ChangeKind::Deleted, path) + watches.crowd_for(ChangeKind::Deleted, path)
 }
 
-/// Counts a session's ephemeral znodes by the work of deleting them: very long paths count as several znodes.
+/// Counts a session's ephemeral znodes by the work of deleting them: very long or deep paths count as several znodes.
 pub fn ephemerals_of(session: SessionId, tree: &Tree) -> usize {
     let by_len = tree.ephemeral_paths_len(session) / LONG_PATH;
-    tree.ephemerals_count_of(session).max(by_len)
+    tree.ephemerals_count_of(session).max(by_len) + tree.deep_ephemeral_levels(session) / LEVELS
 }
 
 /// Returns the [`weight`] of deleting a session's ephemeral znodes, with their

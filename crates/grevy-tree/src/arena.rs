@@ -428,6 +428,13 @@ impl Arena {
         len
     }
 
+    /// Counts the names in a znode's path beyond the first `depth` ones.
+    pub(crate) fn levels_beyond(&self, depth: usize, id: u32) -> usize {
+        let above = |&id: &u32| (id != ROOT).then(|| self.node(id).parent);
+        let line = core::iter::successors(Some(id), above);
+        line.count().saturating_sub(depth + 1)
+    }
+
     /// Returns the ids of a znode and all its descendants, parents before their children.
     pub(crate) fn subtree(&self, id: u32) -> Vec<u32> {
         let mut ids = alloc::vec![id];

@@ -72,6 +72,9 @@ pub struct Tree {
     pub(crate) hindsight: Hindsight,
 }
 
+/// Most names in a path that is not deep. Each name adds to the time of a deletion.
+pub(crate) const USUAL_DEPTH: usize = 32;
+
 /// The ephemeral znodes of one session.
 #[derive(Default)]
 struct Ephemerals {
@@ -80,6 +83,8 @@ struct Ephemerals {
     paths_len: usize,
     /// The [`size`] of the paths that are [`long`].
     long_paths_len: usize,
+    /// The names in their paths beyond the [usual depth](USUAL_DEPTH).
+    deep_levels: usize,
 }
 
 impl Tree {
@@ -219,6 +224,13 @@ impl Tree {
     pub(crate) fn long_ephemeral_paths_len(&self, session: SessionId) -> usize {
         let own = self.ephemerals.get(&session);
         own.map_or(0, |own| own.long_paths_len)
+    }
+
+    /// Counts the names beyond the first 32 in each path of a session's ephemeral znodes.
+    pub fn deep_ephemeral_levels(&self, session: SessionId) -> usize {
+        self.ephemerals
+            .get(&session)
+            .map_or(0, |own| own.deep_levels)
     }
 
     /// The most bytes of data that a znode has had since the tree was made; no znode has more.
@@ -466,6 +478,7 @@ impl Tree {
                 self.all_ephemeral_paths_len += path_len;
                 own.paths_len += path_len;
                 own.long_paths_len += long(path_len);
+                own.deep_levels += self.arena.levels_beyond(USUAL_DEPTH, id);
                 own.ids.insert(id)
             }
             EphemeralType::Container => self.containers.insert(id),
@@ -509,6 +522,8 @@ impl Tree {
                         self.all_ephemeral_paths_len.saturating_sub(path_len);
                     own.paths_len = own.paths_len.saturating_sub(path_len);
                     own.long_paths_len = own.long_paths_len.saturating_sub(long(path_len));
+                    let levels = self.arena.levels_beyond(USUAL_DEPTH, id);
+                    own.deep_levels = own.deep_levels.saturating_sub(levels);
                     if own.ids.is_empty() {
                         self.ephemerals.remove(&session);
                     }

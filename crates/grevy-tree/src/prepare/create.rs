@@ -4,6 +4,7 @@ use super::pending::{PendingAcl, PendingZnode, has_limits};
 use super::{Preparer, parent_of, validate};
 use crate::ephemeral_type::{CONTAINER_OWNER, EphemeralType, MAX_TTL, ttl_owner};
 use crate::quota::read_part;
+use crate::tree::USUAL_DEPTH;
 use crate::tree::size;
 use crate::watch::LONG_PATH;
 use alloc::borrow::Cow;
@@ -22,6 +23,8 @@ const SEQUENCE_DIGITS: usize = 11;
 const LONG_EPHEMERAL_PATHS: usize = 64 << 20;
 /// Total size of all of a session's applied ephemeral paths from which on any further one is refused.
 const EPHEMERAL_PATHS: usize = 256 << 20;
+/// Number of [deep levels](crate::Tree::deep_ephemeral_levels) from which on further deep paths are refused. Few in tests, which would take long.
+const DEEP_LEVELS: usize = if cfg!(test) { 80_000 } else { 8_000_000 };
 
 impl Preparer<'_> {
     /// Prepares a create. `ttl`: in ms; only createTTL has one.
@@ -75,6 +78,8 @@ impl Preparer<'_> {
         self.tree.ephemeral_paths_len(session) >= EPHEMERAL_PATHS
             || size(path, None) > LONG_PATH as i64
                 && self.tree.long_ephemeral_paths_len(session) >= LONG_EPHEMERAL_PATHS
+            || self.tree.deep_ephemeral_levels(session) >= DEEP_LEVELS
+                && path.matches('/').count() > USUAL_DEPTH
     }
 
     /// Records a new znode, whose parent exists, and updates the parent. `count`: the number of

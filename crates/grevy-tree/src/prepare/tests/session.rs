@@ -395,3 +395,25 @@ fn a_session_with_256_mib_of_ephemeral_paths_gets_no_further_one() {
     assert_eq!(leader.propose("create /a flags=1"), "error BadArguments");
     assert!(!leader.propose("create /a flags=1 s=2").contains("error"));
 }
+
+#[test]
+fn a_session_with_very_many_deep_levels_gets_no_further_deep_ephemeral_path() {
+    let mut leader = Leader::new();
+    let mut is_accepted = |depth: usize, request: &str| {
+        let txn = leader.propose(&request.replace("PARENT", &"/a".repeat(depth)));
+        leader.apply_all();
+        !txn.contains("error")
+    };
+    assert!((1..=431).all(|depth| is_accepted(depth, "create PARENT")));
+    assert!((0..200).all(|number| is_accepted(431, &format!("create PARENT/{number} flags=1"))));
+    for (depth, request, expected) in [
+        (32, "create PARENT/new flags=1", false),
+        (31, "create PARENT/new flags=1", true),
+        (32, "create PARENT/persistent", true),
+        (32, "create PARENT/other flags=1 s=2", true),
+        (431, "delete PARENT/0", true),
+        (32, "create PARENT/new flags=1", true),
+    ] {
+        assert_eq!(is_accepted(depth, request), expected, "{depth}: {request}");
+    }
+}
