@@ -122,6 +122,28 @@ enum Stop {
     TimedOut(&'static str),
 }
 
+/// Waits for one of so many `servers`. Each is tried once, however short the `wait` is, because the first one may be frozen.
+async fn reach_within(client: &Client, wait: Duration, servers: u32) -> Result<(), Error> {
+    let until_the_end = async {
+        tokio::select! {
+            reached = client.reached(), if wait.is_zero() => reached,
+            connected = client.connected_within(wait.max(ONE_LOOK)) => connected,
+        }
+    };
+    let one_round = async {
+        let each = ONE_LOOK.max(wait / 2);
+        while timeout(each, client.reached()).await.is_err() {
+            client.change_server();
+        }
+    };
+    let one_round = timeout(wait.max(ONE_LOOK * servers), one_round);
+    let (reached, _) = tokio::join!(until_the_end, one_round);
+    match client.state().is_connected() {
+        true => Ok(()),
+        false => reached,
+    }
+}
+
 impl<O: Office> Holder<'_, O> {
     async fn run(&self, variables: &[(&str, String)]) -> Ran {
         let mut signals = match Signals::new(FOR_PROGRAMS) {
@@ -211,26 +233,15 @@ impl<O: Office> Holder<'_, O> {
         waited.ok().transpose()
     }
 
-    /// Waits for a server. Without --wait, the time is --timeout. If there is no time, each server is
-    /// tried once.
+    /// Waits for a server. Without --wait, the time is --timeout.
     async fn reach(&self, client: &Client) -> Result<(), Stop> {
-        let now = Instant::now();
-        let end = self.end_of_wait();
-        let limit = match end {
-            Some(end) => end.saturating_duration_since(now).max(ONE_LOOK),
-            None => self.terms.session.patience(),
-        };
-        let tried = match end {
-            Some(end) if end <= now => timeout(limit, client.reached()).await.ok(),
-            _ => None,
-        };
-        let reached = match tried {
-            Some(reached) => reached,
-            None => {
-                client
-                    .connected_within(limit.saturating_sub(now.elapsed()))
-                    .await
+        let session = &self.terms.session;
+        let reached = match self.end_of_wait() {
+            Some(end) => {
+                let wait = end.saturating_duration_since(Instant::now());
+                reach_within(client, wait, session.server_count()).await
             }
+            None => client.connected_within(session.patience()).await,
         };
         reached.map_err(|error| Stop::Failed(failure(&error, "")))
     }

@@ -153,6 +153,15 @@ enum Wait {
 }
 
 impl Session {
+    /// Counts the servers of `--server`. A DNS service counts as three.
+    pub(crate) fn server_count(&self) -> u32 {
+        let connect = self.server.parse::<grevy_client::ConnectString>();
+        let servers = connect.iter().flat_map(|it| &it.servers);
+        servers
+            .map(|it| if it.service().is_some() { 3 } else { 1 })
+            .sum()
+    }
+
     /// The session timeout, and the time limit for connecting and for each request.
     pub fn patience(&self) -> Duration {
         Duration::from_millis(self.timeout)

@@ -443,6 +443,29 @@ fn silent_server_does_not_prolong_the_wait() {
 }
 
 #[test]
+fn a_silent_server_does_not_use_up_a_short_wait() {
+    let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let server = TestServer::new("beside-silent");
+    let servers = format!(
+        "{},{}",
+        silent.local_addr().expect("its address"),
+        server.address
+    );
+    // Each command begins with the silent server by an even chance.
+    std::thread::scope(|scope| {
+        for (number, wait) in ["0", "5000"].repeat(6).into_iter().enumerate() {
+            let (path, servers) = (format!("/{number}"), &servers);
+            scope.spawn(move || {
+                let words = ["lock", &path, "--wait", wait, "--timeout", "30000"];
+                let rest = ["--server", servers, "--", "true"];
+                let (code, _, err) = finish(grevy(&[&words[..], &rest].concat()));
+                assert_eq!(code, 0, "{err}");
+            });
+        }
+    });
+}
+
+#[test]
 fn grace_longer_than_the_session_allows_is_reported() {
     let server = TestServer::new("long-grace");
     let words = ["lock", "/l", "--timeout", "2000", "--grace", "7000"];
