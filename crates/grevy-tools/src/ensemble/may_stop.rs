@@ -210,12 +210,10 @@ fn compare(
     members: &[ServerAddress],
     words: &Words,
 ) -> Look {
-    let end = Instant::now() + CATCHING_UP;
-    let mut goal = None;
+    let (mut members, mut missing, mut first) = (members.to_vec(), BTreeMap::new(), None);
     loop {
-        let mut missing = BTreeMap::new();
         let mut reports = BTreeMap::new();
-        for asked in Server::ask_all(members, words) {
+        for asked in Server::ask_all(&members, words) {
             let id = ServerId(asked.member.id.unwrap_or_default());
             match asked.report {
                 Ok(_) if is_stalled(&asked.member, words) => {
@@ -229,7 +227,8 @@ fn compare(
             }
         }
         let newest = reports.values().filter_map(|report| report.zxid).max();
-        let goal = *goal.get_or_insert(newest);
+        // A frozen server makes the first round long, and is not asked again.
+        let (goal, end) = *first.get_or_insert((newest, Instant::now() + CATCHING_UP));
         let is_ready = |id: ServerId| reports.get(&id).is_some_and(|report| report.zxid >= goal);
         let Err(unready) = membership.can_spare(server, is_ready) else {
             let obstacle = None;
@@ -237,6 +236,7 @@ fn compare(
         };
         let is_behind = unready.iter().any(|id| reports.contains_key(id));
         if is_behind && Instant::now() < end {
+            members.retain(|it| reports.contains_key(&ServerId(it.id.unwrap_or_default())));
             thread::sleep(SHORT_PAUSE);
             continue;
         }
@@ -247,5 +247,44 @@ fn compare(
         let reasons: String = reasons.collect();
         let obstacle = Some(format!("too few voters would be left{reasons}"));
         return Look { obstacle, reports };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Read as _;
+    use std::net::TcpListener;
+
+    /// Starts a server that tells these zxids, one for each look at it and the last one for ever. Without any, it is frozen.
+    fn server(id: i64, zxids: &'static [u32]) -> ServerAddress {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string().parse().unwrap();
+        thread::spawn(move || {
+            let (mut looks, mut unanswered) = (0, Vec::new());
+            for mut stream in listener.incoming().flatten() {
+                let (Some(zxid), mut word) = (zxids.get(looks).or(zxids.last()), [0; 4]) else {
+                    unanswered.push(stream);
+                    continue;
+                };
+                stream.read_exact(&mut word).unwrap();
+                match &word {
+                    b"mntr" => looks += 1,
+                    _ => write!(stream, "Zxid: {zxid:#x}\nMode: follower\n").unwrap(),
+                }
+            }
+        });
+        let id = Some(id);
+        ServerAddress { id, address }
+    }
+
+    #[test]
+    fn a_frozen_server_leaves_the_others_their_time_to_catch_up() {
+        let config = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2";
+        let membership = EnsembleMembers::parse(config).unwrap();
+        let members = [server(1, &[]), server(2, &[7]), server(3, &[6, 7])];
+        let words = Words::without_tls(PATIENCE);
+        let look = compare(&membership, ServerId(1), &members, &words);
+        assert_eq!(look.obstacle, None);
     }
 }
