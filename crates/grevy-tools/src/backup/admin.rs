@@ -9,10 +9,13 @@ use clap::Args;
 use grevy_cli::address::ConnectString;
 use grevy_proto::{HostPort, Zxid};
 use serde_json::{Map, Value};
+use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 /// Time for followers to get what the leader had committed when a backup began.
 const CATCHING_UP: Duration = Duration::from_secs(2);
+/// Most searches for a leader while a server is silent. The others replace a frozen leader after `syncLimit`.
+const ROUNDS: usize = 3;
 
 /// Options for the admin servers.
 #[derive(Debug, Args)]
@@ -108,20 +111,29 @@ impl Admin {
         Ok(by_rank(all.into_iter().map(judge).collect()))
     }
 
-    /// Finds the server that leads.
+    /// Finds the server that leads. A silent server may be a frozen leader, so the others are then asked again.
     pub fn leader(&self) -> Result<AdminServer, Failure> {
         let mut why = Vec::new();
-        for server in self.servers()? {
-            match role(&server) {
-                Ok(Role::Leads) => return Ok(server),
-                Ok(Role::Other) => why.push(format!("{} does not lead", server.address)),
-                Ok(Role::ZooKeeper) => why.push(format!(
-                    "{} is a ZooKeeper server, which cannot restore an ensemble",
-                    server.address
-                )),
-                Err(failure) => why.push(failure.message),
+        for _ in 0..ROUNDS {
+            let (start, mut has_follower) = (Instant::now(), false);
+            why.clear();
+            for (server, role) in ask_together(self.servers()?)? {
+                has_follower |= matches!(role, Ok(Role::Other));
+                why.push(match role {
+                    Ok(Role::Leads) => return Ok(server),
+                    Ok(Role::Other) => format!("{} does not lead", server.address),
+                    Ok(Role::ZooKeeper) => format!(
+                        "{} is a ZooKeeper server, which cannot restore an ensemble",
+                        server.address
+                    ),
+                    Err(failure) => failure.message,
+                });
+            }
+            if !has_follower || start.elapsed() < self.target.session.patience() {
+                break;
             }
         }
+        why.sort();
         let text = format!(
             "no admin server leads: {}. Check --server, --admin-port and --admin, and whether \
              there is a leader (`grevy status`)",
@@ -129,6 +141,24 @@ impl Admin {
         );
         Err(Failure::new(Exit::NoServer, text))
     }
+}
+
+/// Asks all servers for their parts at the same time. The answers come as they arrive.
+fn ask_together(
+    servers: Vec<AdminServer>,
+) -> Result<Receiver<(AdminServer, Result<Role, Failure>)>, Failure> {
+    let (answered, answers) = channel();
+    for server in servers {
+        let answered = answered.clone();
+        let ask = move || {
+            let role = role(&server);
+            // The leader may have been found already.
+            let _ = answered.send((server, role));
+        };
+        let started = std::thread::Builder::new().spawn(ask);
+        started.map_err(|error| Failure::usage(format!("cannot start a thread: {error}")))?;
+    }
+    Ok(answers)
 }
 
 /// Asks a server for its part.

@@ -12,9 +12,9 @@ use std::time::Duration;
 /// Largest JSON in an answer, in bytes.
 const MAX_FACTS: usize = 16 << 20;
 /// Longest time without any progress of a snapshot. A server may take a while to write one, or to
-/// compare one with its data. Only a server that answers [`PROBE`] meanwhile gets this time.
+/// compare one with its data.
 const PATIENCE: Duration = Duration::from_secs(900);
-/// A short request that a server answers in any state.
+/// A short request that a server answers at once, unless it applies a restore.
 const PROBE: &str = "/commands/ensemble";
 /// Beginning of the message if no connection could be opened, so that nothing was sent.
 pub const UNREACHED: &str = "cannot connect to the admin server";
@@ -69,7 +69,7 @@ impl AdminServer {
 
     /// Asks for a snapshot, or another large answer, and writes its body into `into`.
     pub fn get(&self, command: &str, into: &mut dyn Write) -> Result<Head, Failure> {
-        let head = self.exchange("GET", command, (&mut io::empty(), 0), into, Wait::Long);
+        let head = self.exchange("GET", command, (&mut io::empty(), 0), into, Wait::Probing);
         if matches!(head, Err(Trouble::Silent)) && self.answers.swap(false, Ordering::Relaxed) {
             eprintln!(
                 "grevy: warning: the admin server at {} has stopped answering; the next server is asked, \
@@ -103,7 +103,8 @@ impl AdminServer {
     ) -> Result<Head, Trouble> {
         let (limit, probe) = match wait {
             Wait::Short => (self.patience, None),
-            Wait::Long => (PATIENCE, Some(PROBE)),
+            Wait::Long => (PATIENCE, None),
+            Wait::Probing => (PATIENCE, Some(PROBE)),
         };
         let headers = [
             ("Authorization", self.identity.as_str()),
@@ -143,6 +144,8 @@ enum Wait {
     Short,
     /// [`PATIENCE`].
     Long,
+    /// [`PATIENCE`], as long as the server answers [`PROBE`].
+    Probing,
 }
 
 /// Returns the servers in their order, but the silent ones last. Each of these costs a long wait.

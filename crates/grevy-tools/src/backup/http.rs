@@ -207,10 +207,7 @@ impl HttpServer {
             .wait(async { timeout(self.patience, self.connector.open_stream()).await? });
         let mut stream = opened.map_err(|error| Trouble::Unreached(reason(&error)))?;
         let done = self.thread.wait(async {
-            let sent = match send(&mut stream, &head, body, limit).await {
-                Err(error) if is_silence(&error) => return Err(error),
-                sent => sent,
-            };
+            let sent = send(&mut stream, &head, body, limit).await;
             match receive(&mut stream, into, limit).await {
                 Ok(head) => Ok(head),
                 // The server may have closed the connection before it had everything.

@@ -93,7 +93,7 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
                 told = None;
                 back_up(arguments, out).inspect_err(|_| schedule.retry(Instant::now()))
             }
-            false => follow(arguments),
+            false => follow(arguments).and_then(|gap| gap.map_or(Ok(()), |gap| Err(gap.why))),
         };
         // The next attempt may succeed.
         if let Err(failure) = done {
@@ -221,9 +221,14 @@ fn while_following<T>(
                 return;
             }
             match follow(arguments) {
-                Ok(()) => {}
                 Err(failure) if failure.exit == Exit::Interrupted => return,
-                Err(failure) => tell_once(failure, &mut told),
+                Ok(Some(Gap {
+                    why,
+                    is_final: false,
+                }))
+                | Err(why) => tell_once(why, &mut told),
+                // The backup that is under way closes a final gap, or tells of it.
+                Ok(_) => {}
             }
         }
     };
@@ -239,13 +244,10 @@ fn while_following<T>(
 }
 
 /// Copies the log once.
-fn follow(arguments: &Arguments) -> Result<(), Failure> {
+fn follow(arguments: &Arguments) -> Result<Option<Gap>, Failure> {
     let place = Place::open(&arguments.place)?;
     let servers = arguments.admin.quietest()?;
-    match add_log(arguments, &place, &servers, None)? {
-        None => Ok(()),
-        Some(gap) => Err(gap.why),
-    }
+    add_log(arguments, &place, &servers, None)
 }
 
 /// A new backup.

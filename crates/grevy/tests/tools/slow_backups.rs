@@ -160,25 +160,27 @@ fn a_server_that_freezes_during_its_log_is_left_for_the_next() {
     assert_next_server_takes_over("transactions");
 }
 
-#[test]
-fn a_restore_on_a_leader_that_freezes_ends_with_an_unknown_outcome() {
-    let (_server, port) = start("restore-frozen");
-    let file = directory("restore-frozen-file").join("snapshot.1");
+/// Starts a dry run of a restore, with a file that no server is going to read.
+fn begin_restore(name: &str, admin: &str) -> Running {
+    let file = directory(name).join("snapshot.1");
     fs::write(&file, "no server reads this").expect("a file for the test");
-    let relay = Relay::new(&port);
-    let (file, admin) = (file.display(), format!("--admin={}", relay.address));
-    let words = [
-        "restore",
-        &file.to_string(),
-        "--yes",
-        "--timeout=3000",
-        &admin,
-    ];
-    let restore = Running::new(&words);
-    let _request = relay.catch("restore");
-    let (code, told) = restore.end();
-    assert_eq!(code, Some(7), "{told}");
-    assert!(told.contains("has stopped answering"), "{told}");
+    let (file, admin) = (file.display().to_string(), format!("--admin={admin}"));
+    Running::new(&["restore", &file, "--dry-run", "--timeout=3000", &admin])
+}
+
+#[test]
+fn a_restore_finds_the_leader_that_replaces_a_frozen_one() {
+    let (_server, port) = start("restore-next-leader");
+    let (next, frozen) = (Relay::new(&port), Relay::new(&port));
+    let admin = format!("{},{}", next.address, frozen.address);
+    let _restore = begin_restore("restore-next-leader-file", &admin);
+    let facts = r#"{"member":true,"state":"following"}"#;
+    let answer = format!(
+        "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{facts}",
+        facts.len()
+    );
+    next.catch("ensemble").send(answer.as_bytes());
+    assert!(next.catch("restore").head.contains("dryRun=true"));
 }
 
 #[test]
