@@ -47,7 +47,7 @@ const IS_TAKEN: &str = "timed out: another process holds it";
 /// Options that lock, elect and semaphore have in common.
 #[derive(Debug, Args)]
 pub struct Terms {
-    /// Give up after waiting this long; 0 makes a single attempt. If servers are unreachable, the
+    /// Give up after waiting this long; 0 makes a single attempt with each server. If servers are unreachable, the
     /// command keeps trying until then.
     #[arg(long, value_name = "MS")]
     wait: Option<u64>,
@@ -122,22 +122,20 @@ enum Stop {
     TimedOut(&'static str),
 }
 
-/// Waits for one of so many `servers`. Each is tried once, however short the `wait` is, because the first one may be frozen.
+/// Waits for one of so many `servers`. If a frozen one has used up the `wait`, each of the others gets one short attempt.
 async fn reach_within(client: &Client, wait: Duration, servers: u32) -> Result<(), Error> {
-    let until_the_end = async {
-        tokio::select! {
-            reached = client.reached(), if wait.is_zero() => reached,
-            connected = client.connected_within(wait.max(ONE_LOOK)) => connected,
-        }
+    let reached = tokio::select! {
+        reached = client.reached(), if wait.is_zero() => reached,
+        connected = client.connected_within(wait.max(ONE_LOOK)) => connected,
     };
-    let one_round = async {
-        let each = ONE_LOOK.max(wait / 2);
-        while timeout(each, client.reached()).await.is_err() {
-            client.change_server();
+    for _ in 1..servers {
+        // This ends at once if a server was found, or all have been tried.
+        if timeout(Duration::ZERO, client.reached()).await.is_ok() {
+            break;
         }
-    };
-    let one_round = timeout(wait.max(ONE_LOOK * servers), one_round);
-    let (reached, _) = tokio::join!(until_the_end, one_round);
+        client.change_server();
+        drop(timeout(ONE_LOOK, client.reached()).await);
+    }
     match client.state().is_connected() {
         true => Ok(()),
         false => reached,
