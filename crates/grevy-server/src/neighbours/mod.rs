@@ -202,7 +202,15 @@ fn exchange(address: &HostPort, word: &[u8], longest: u64) -> io::Result<String>
     stream.set_write_timeout(Some(PATIENCE))?;
     stream.write_all(word)?;
     let mut answer = Vec::new();
-    stream.take(longest).read_to_end(&mut answer)?;
+    let read = stream.take(longest).read_to_end(&mut answer);
+    // The system's own text speaks of a resource that is unavailable.
+    read.map_err(|error| match error.kind() {
+        io::ErrorKind::WouldBlock => {
+            let text = format!("no answer within {} s", PATIENCE.as_secs());
+            io::Error::new(io::ErrorKind::TimedOut, text)
+        }
+        _ => error,
+    })?;
     Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 
@@ -239,6 +247,14 @@ fn described(facts: &Value) -> Option<Neighbour> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_frozen_server_is_said_not_to_answer() {
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = silent.local_addr().unwrap().to_string().parse().unwrap();
+        let error = exchange(&address, b"srvr", LONGEST).unwrap_err();
+        assert_eq!(error.to_string(), "no answer within 1 s");
+    }
 
     #[test]
     fn sessions_in_lists_of_connections_are_read() {

@@ -21,24 +21,38 @@ pub struct ServerAddress {
 /// server has no configuration there, and servers without a quorum do not serve it. `listed_only`:
 /// use the connection string only.
 pub fn find(target: &Target, listed_only: bool) -> Result<Vec<ServerAddress>, Failure> {
-    search(target, listed_only).map(|(found, _)| found)
+    search(target, listed_only).map(|found| found.servers)
 }
 
 /// Like [`find`], but says on stderr if the ensemble has more members.
 pub fn find_to_show(target: &Target, listed_only: bool) -> Result<Vec<ServerAddress>, Failure> {
-    let (found, all) = search(target, listed_only)?;
-    if found.len() < all {
+    search_to_show(target, listed_only).map(|found| found.servers)
+}
+
+/// Like [`find_to_show`], with more about the search.
+pub(super) fn search_to_show(target: &Target, listed_only: bool) -> Result<Found, Failure> {
+    let found = search(target, listed_only)?;
+    let (shown, all) = (found.servers.len(), found.members);
+    if shown < all {
         eprintln!(
-            "grevy: showing {} of {all} servers, because /zookeeper/config lacks the client port of \
-             some servers; name all servers in --server, and add --listed",
-            found.len()
+            "grevy: showing {shown} of {all} servers, because /zookeeper/config lacks the client port of \
+             some servers; name all servers in --server, and add --listed"
         );
     }
     Ok(found)
 }
 
-/// Returns the servers, and the number of configured members; 0 if the configuration is unknown.
-fn search(target: &Target, listed_only: bool) -> Result<(Vec<ServerAddress>, usize), Failure> {
+/// The result of a search for an ensemble's servers.
+#[derive(Default)]
+pub(super) struct Found {
+    pub servers: Vec<ServerAddress>,
+    /// The number of configured members; 0 if the configuration is unknown.
+    members: usize,
+    /// Whether no server has opened a session for reading the configuration.
+    pub lacks_session: bool,
+}
+
+fn search(target: &Target, listed_only: bool) -> Result<Found, Failure> {
     let server = &target.session.server;
     let connect = ConnectString::parse(server)
         .map_err(|why| Failure::usage(format!("--server {server}: {why}")))?;
@@ -53,22 +67,27 @@ fn search(target: &Target, listed_only: bool) -> Result<(Vec<ServerAddress>, usi
         .into_iter()
         .map(|address| ServerAddress { id: None, address })
         .collect();
+    let mut found = Found {
+        servers: listed,
+        ..Found::default()
+    };
     if listed_only {
-        return Ok((listed, 0));
+        return Ok(found);
     }
-    let config = match configuration(target) {
+    match configuration(target) {
         // If no server accepts a session, the callers ask each listed server for its status, which
         // explains more than this failure.
-        Err(failure) if failure.exit == Exit::NoServer => String::new(),
-        config => config?,
-    };
-    let configured = members(&config, port);
-    let found = if configured.is_empty() {
-        listed
-    } else {
-        configured
-    };
-    Ok((found, membership::servers(&config).count()))
+        Err(failure) if failure.exit == Exit::NoServer => found.lacks_session = true,
+        config => {
+            let config = config?;
+            let configured = members(&config, port);
+            if !configured.is_empty() {
+                found.servers = configured;
+            }
+            found.members = membership::servers(&config).count();
+        }
+    }
+    Ok(found)
 }
 
 /// Returns the text of `/zookeeper/config`; an empty one if that cannot be read.

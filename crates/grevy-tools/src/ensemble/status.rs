@@ -35,10 +35,10 @@ pub struct Arguments {
 
 /// Asks all servers and prints a table.
 pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> {
-    let members = members::find_to_show(&arguments.target, arguments.listed)?;
+    let found = members::search_to_show(&arguments.target, arguments.listed)?;
     let session = &arguments.target.session;
     let words = Words::new(session, session.patience())?;
-    let servers = Server::ask_all(&members, &words);
+    let servers = Server::ask_all(&found.servers, &words);
     if arguments.target.is_json() {
         for server in &servers {
             output::line(out, &server.json(lag(server, &servers)))?;
@@ -54,6 +54,12 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
     let is_read_only = |report: &Report| report.mode == "read-only";
     // Without a quorum, the other members cannot be found. With --listed, the question is only about these servers.
     let lacks_quorum = !arguments.listed && reports.clone().any(is_read_only);
+    if found.lacks_session && reports.clone().any(|report| !is_read_only(report)) {
+        eprintln!(
+            "grevy: warning: no session could be opened, so only the servers in --server are shown; the leader \
+             may be frozen, or the servers full (maxCnxns, maxClientCnxns)"
+        );
+    }
     match reports.count() {
         0 => Err(Failure::new(
             Exit::NoServer,

@@ -270,9 +270,12 @@ impl Session {
         let client = &connection.client;
         let connected = match wait {
             Wait::UntilTimeout => client.wait(client.connected_within(limit)),
-            Wait::ForOneRound => client
-                .wait_until(start + limit, client.reached())
-                .unwrap_or_else(|| client.wait(client.connected_within(Duration::ZERO))),
+            Wait::ForOneRound => client.wait(async {
+                tokio::select! {
+                    reached = client.reached() => reached,
+                    connected = client.connected_within(limit) => connected,
+                }
+            }),
         };
         let failed = |error| match error {
             Error::ConnectionLoss { reason, .. } => no_server(&reason, option),
@@ -284,6 +287,10 @@ impl Session {
             let rest = limit.saturating_sub(start.elapsed());
             let answered = client.wait(client.exists("/").within(rest));
             answered.map(drop).or_else(|error| match error {
+                Error::ConnectionLoss { .. } if start.elapsed() >= limit => {
+                    let reason = format!("no answer within {} ms", limit.as_millis());
+                    Err(no_server(&reason, option))
+                }
                 Error::ConnectionLoss { .. } => Err(failed(error)),
                 // The command's own request shows what is wrong.
                 _ => Ok(()),

@@ -153,6 +153,19 @@ fn status_says_that_it_cannot_find_members_without_a_client_port() {
 }
 
 #[test]
+fn status_says_that_a_server_answers_but_opens_no_session() {
+    let server = TestServer::start(crate::test_server::directory("status-full"), "maxCnxns=1\n");
+    let mut holder = server.command(&["watch", "/"]).spawn().expect("it runs");
+    let end = std::time::Instant::now() + crate::test_server::PATIENCE;
+    let mut told = String::new();
+    while !told.contains("no session could be opened") && std::time::Instant::now() < end {
+        told = server.run(&["status"]).2;
+    }
+    holder.kill().and_then(|()| holder.wait()).expect("it ends");
+    assert!(told.contains("no session could be opened"), "{told}");
+}
+
+#[test]
 fn status_reports_a_read_only_server_as_a_finding() {
     let ([quorum, election], [absent, absent_election]) = (free_ports(), free_ports());
     let lines = format!(
