@@ -92,6 +92,7 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
 }
 
 fn list(Subtree { path, target }: &Subtree, out: &mut dyn Write) -> Result<Exit, Failure> {
+    refuse_root(path)?;
     let connection = target.connect()?;
     let (limits, used) = quota::of(&connection.client, path)
         .map_err(failed)?
@@ -101,10 +102,7 @@ fn list(Subtree { path, target }: &Subtree, out: &mut dyn Write) -> Result<Exit,
 
 fn set(Set { limits, of }: &Set, out: &mut dyn Write) -> Result<Exit, Failure> {
     let Subtree { path, target } = of;
-    if path == "/" {
-        let text = "the root cannot have a quota; name znodes below it";
-        return Err(Failure::new(Exit::Refused, text));
-    }
+    refuse_root(path)?;
     let connection = target.connect()?;
     let mut now = None;
     for (limit, value) in [
@@ -191,6 +189,14 @@ fn show(
         writeln!(out, "{name:<6}  {now:>12}  {soft:>12}  {hard:>12}")?;
     }
     Ok(Exit::Done)
+}
+
+fn refuse_root(path: &str) -> Result<(), Failure> {
+    let text = "the root cannot have a quota; name znodes below it";
+    match path {
+        "/" => Err(Failure::new(Exit::Refused, text)),
+        _ => Ok(()),
+    }
 }
 
 fn none(path: &str) -> Failure {

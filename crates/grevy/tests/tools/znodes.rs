@@ -435,6 +435,8 @@ fn quotas_are_set_shown_and_deleted() {
     server.ok(&["create", "/a/b", "12345", "--parents"]);
     let (code, ..) = server.run(&["quota", "list", "/a"]);
     assert_eq!(code, 3);
+    let (code, _, err) = server.run(&["quota", "list", "/"]);
+    assert!(code == 8 && err.contains("the root cannot have"), "{err}");
     assert_eq!(server.run(&["quota", "set", "/a"]).0, 2);
     assert_eq!(server.run(&["quota", "set", "/none", "--bytes", "1"]).0, 3);
     let set = ["quota", "set", "/a", "--znodes", "5", "--bytes-hard", "100"];
