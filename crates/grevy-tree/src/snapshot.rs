@@ -26,6 +26,8 @@ use lineage::Lineage;
 
 /// Bytes after which a slice ends, however few znodes it has. The tree is locked during a slice.
 const FULL: usize = 128 << 10;
+/// Most bytes of ancestors' data that one change copies. Copies are preferred, because only these can make a snapshot urgent.
+const MOST_COPIED: usize = 32 * FULL;
 /// Most places that a slice looks at. Millions may be vacant after large deletions.
 const MOST_PLACES: u32 = 16 << 10;
 
@@ -317,7 +319,7 @@ impl Progress {
     }
 }
 
-/// Whether the paths or the ancestors' data in a line of znodes would fill a slice.
+/// Whether the paths in a line of znodes would fill a slice, or copying the ancestors' data would take long.
 fn is_long(line: &[u32], arena: &Arena) -> bool {
     let [deepest, ancestors @ ..] = line else {
         return false;
@@ -325,7 +327,7 @@ fn is_long(line: &[u32], arena: &Arena) -> bool {
     let data = ancestors.iter().map(|&id| arena.node(id).data_len());
     !ancestors.is_empty()
         && (line.len().saturating_mul(arena.path_len(*deepest)) > FULL
-            || data.sum::<usize>() > FULL)
+            || data.sum::<usize>() > MOST_COPIED)
 }
 
 /// Source: `DataTree.serializeNodeData`.
@@ -558,7 +560,7 @@ mod tests {
     fn the_long_data_above_a_changed_znode_are_kept_without_a_copy() {
         let (mut tree, stat) = (tree(), StatPersisted::default());
         let (mut ids, mut path) = (vec![ROOT], alloc::string::String::new());
-        for level in 0..20 {
+        for level in 0..200 {
             path += "/a";
             let data = vec![level; [FULL / 2, 10][usize::from(level % 2)]];
             ids.push(tree.insert(ids[ids.len() - 1], &path, Some(&data), OPEN, &stat));
@@ -567,7 +569,7 @@ mod tests {
         let (loaded, longest) = copy(&mut tree, |tree| {
             for &id in ids[1..].iter().rev() {
                 tree.preserve(id);
-                tree.replace_data(id, Some(&[99; FULL / 2]));
+                tree.replace_data(id, Some(&[255; FULL / 2]));
             }
             assert!(tree.snapshot_ahead_len() < FULL / 2);
         });
