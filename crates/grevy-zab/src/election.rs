@@ -160,7 +160,7 @@ impl Election {
         election
     }
 
-    /// Neither votes for `server` nor joins it until `until`, because it could not be reached. Two
+    /// Neither votes for `server` nor joins it until `until`, because it could not be reached or has another state. Two
     /// servers that elect each other instead must do so at the same time. So the exclusion has to
     /// be longer than either tries to reach a leader.
     pub fn shun(&mut self, server: ServerId, until: Time) {

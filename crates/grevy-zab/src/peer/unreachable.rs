@@ -4,6 +4,7 @@
 //! gives up hears that another one follows it already. So after two failed attempts in a row, the
 //! server is left out of elections for a while. That lasts as long as others may still try to reach
 //! it, and an election takes. A server that the quorum needs is never left out.
+//! A learner leaves out a leader with another state in the same way.
 
 use crate::time::Time;
 use grevy_proto::ServerId;
