@@ -143,10 +143,11 @@ impl Admin {
     }
 }
 
+/// A server, and its answer about its part.
+type Asked = (AdminServer, Result<Role, Failure>);
+
 /// Asks all servers for their parts at the same time. The answers come as they arrive.
-fn ask_together(
-    servers: Vec<AdminServer>,
-) -> Result<Receiver<(AdminServer, Result<Role, Failure>)>, Failure> {
+fn ask_together(servers: Vec<AdminServer>) -> Result<Receiver<Asked>, Failure> {
     let (answered, answers) = channel();
     for server in servers {
         let answered = answered.clone();
