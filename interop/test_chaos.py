@@ -85,7 +85,10 @@ class Chaos:
         self.ensemble.kill(*self.ensemble.ids)
 
     def stop_the_leader(self):
-        self.ensemble.stop(self._leader())
+        leader = self._leader()
+        # Another fault may have paused the server, which would then never handle the signal.
+        self.ensemble.resume(leader)
+        self.ensemble.stop(leader)
         self._goes_on()
 
     def pause_one(self):
