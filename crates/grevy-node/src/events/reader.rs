@@ -47,7 +47,7 @@ mod tests {
     use grevy_proto::acl::perms;
 
     #[test]
-    fn lists_that_come_in_turns_keep_their_own_answers_and_soon_cost_nothing() {
+    fn lists_that_come_in_turns_keep_their_own_answers_and_are_checked_once() {
         let user = |number| Id::new("digest", format!("user{number}:hash"));
         let ids: Vec<_> = (0..80).map(user).collect();
         let entry = |id| Acl {
@@ -57,8 +57,7 @@ mod tests {
         let [own, foreign] = [79, 80].map(|it| AccessList::new(vec![entry(user(it))], 1));
         let config = NodeConfig::default();
         let mut reader = Reader::new(&config);
-        // The first check is not remembered.
-        for work in [20, 10, 0] {
+        for work in [20, 0, 0] {
             assert!(reader.may_read(&own, &ids));
             assert!(!reader.may_read(&foreign, &ids));
             assert_eq!(reader.take_work(), work);

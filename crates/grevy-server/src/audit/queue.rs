@@ -176,8 +176,8 @@ mod tests {
     use grevy_node::audit::{Audited, Change, Outcome};
     use grevy_proto::{Id, SessionId};
 
-    #[test]
-    fn lines_for_a_slow_reader_wait_in_limited_memory_and_hold_nobody_up() {
+    /// Checks that lines with paths of this length fill their `room`, and no more, while nobody reads.
+    fn assert_lines_fill(room: usize, path_len: usize) {
         const LINES: u64 = 60_000;
         let (start_reading, started) = channel::<()>();
         let (tell, told) = channel();
@@ -192,7 +192,7 @@ mod tests {
             queue.push(vec![Item::Line(Event::Change(Audited {
                 session: SessionId(1),
                 ids: None,
-                change: Change::ephemeral_deleted(&"x".repeat(LONG / 2)),
+                change: Change::ephemeral_deleted(&"x".repeat(path_len)),
                 outcome: Outcome::Success,
             }))]);
         }
@@ -205,7 +205,13 @@ mod tests {
             lost += batch.2;
         }
         assert_eq!(written + lost, LINES);
-        assert!(memory <= ROOM && memory > ROOM - 10_000, "{memory}");
+        assert!(memory <= room && memory > room - 10_000, "{memory}");
+    }
+
+    #[test]
+    fn lines_for_a_slow_reader_wait_in_limited_memory_and_hold_nobody_up() {
+        assert_lines_fill(ROOM, LONG / 2);
+        assert_lines_fill(ROOM_FOR_LONG, 4000);
     }
 
     #[test]

@@ -21,10 +21,14 @@ const LOOKUPS: usize = 4;
 #[derive(Debug, Default)]
 pub struct Checker {
     remembers: bool,
-    has_checked: Cell<bool>,
+    /// The first costly check, and its answer. Most requests need no other.
+    first: OnceCell<(Question, bool)>,
     checks: Cell<usize>,
     logins: OnceCell<Box<Logins>>,
 }
+
+/// A list's serial number, and a permission.
+type Question = (u64, i32);
 
 /// Places of a client's identities, and their permissions.
 #[derive(Debug)]
@@ -37,8 +41,8 @@ struct Logins {
     others: Vec<usize>,
     /// The named identity that last had a permission. Mostly, it has the next one, too.
     recent: Cell<Option<(u64, usize)>>,
-    /// The answers so far, by the list's serial number and the permission.
-    answers: RefCell<BTreeMap<(u64, i32), bool>>,
+    /// The answers after the first one.
+    answers: RefCell<BTreeMap<Question, bool>>,
 }
 
 impl Checker {
@@ -67,10 +71,14 @@ impl Checker {
 
     fn permits_costly(&self, schemes: &Schemes, acl: &AccessList, perm: i32, ids: &[Id]) -> bool {
         let count = || self.checks.update(|checks| checks + 1);
-        // Most requests need only one check.
-        if !self.has_checked.replace(true) {
+        let question = (acl.serial, perm);
+        let Some(&(first, answer)) = self.first.get() else {
             count();
-            return schemes.permits(acl, perm, ids);
+            let answer = schemes.permits(acl, perm, ids);
+            return self.first.get_or_init(|| (question, answer)).1;
+        };
+        if self.remembers && question == first {
+            return answer;
         }
         let logins = self.logins.get_or_init(|| Box::new(Logins::of(ids, acl)));
         let check = || {
@@ -81,7 +89,7 @@ impl Checker {
             return check();
         }
         let mut answers = logins.answers.borrow_mut();
-        *answers.entry((acl.serial, perm)).or_insert_with(check)
+        *answers.entry(question).or_insert_with(check)
     }
 }
 
@@ -188,11 +196,13 @@ mod tests {
             (digest, x509, sasl) in any::<(bool, bool, bool)>(),
         ) {
             let schemes = Schemes { digest, x509, sasl, any_sasl_user: Some("anybody".into()) };
-            let checker = Checker::for_one_client();
+            let checkers = [Checker::default(), Checker::for_one_client()];
             for list in lists.iter().chain(&lists) {
                 for perm in [1, 2, 4, 8, 16, 17] {
                     let expected = schemes.permits(list, perm, &ids);
-                    prop_assert_eq!(checker.permits(&schemes, list, perm, &ids), expected);
+                    for checker in &checkers {
+                        prop_assert_eq!(checker.permits(&schemes, list, perm, &ids), expected);
+                    }
                 }
             }
         }
@@ -231,7 +241,7 @@ mod tests {
                 .map(|it| checker.permits(&schemes, it, 1, &ids));
             assert_eq!(answers, [true, false]);
         }
-        assert_eq!(checker.take_checks(), 3);
+        assert_eq!(checker.take_checks(), 2);
         lists[0] = list(8);
         assert!(!checker.permits(&schemes, &lists[0], 1, &ids));
     }

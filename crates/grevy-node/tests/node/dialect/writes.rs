@@ -280,14 +280,19 @@ fn a_failed_multi_changes_nothing_and_has_the_reply_of_zookeeper() {
     assert_log_is_zookeepers(&world);
 }
 
-#[test]
-fn the_audit_log_has_what_was_changed() {
+fn audited_world() -> (World, ClientId) {
     let mut world = World::with(NodeConfig {
         dialect: Some(Dialect::new(true, 8 << 20)),
         audit: true,
         ..NodeConfig::default()
     });
     let client = clickhouse(&mut world);
+    (world, client)
+}
+
+#[test]
+fn the_audit_log_has_what_was_changed() {
+    let (mut world, client) = audited_world();
     for _ in 0..2 {
         ask(
             &mut world,
@@ -332,12 +337,7 @@ fn the_audit_log_has_what_was_changed() {
 
 #[test]
 fn the_deletions_of_a_large_subtree_wait_for_the_audit_log_in_little_memory() {
-    let mut world = World::with(NodeConfig {
-        dialect: Some(Dialect::new(true, 8 << 20)),
-        audit: true,
-        ..NodeConfig::default()
-    });
-    let client = clickhouse(&mut world);
+    let (mut world, client) = audited_world();
     let mut paths = vec!["/a".to_owned()];
     paths.extend((0..2000).map(|number| format!("/a/{number:04}")));
     let names: Vec<_> = paths.iter().map(String::as_str).collect();
