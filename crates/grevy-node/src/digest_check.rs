@@ -3,25 +3,63 @@
 use crate::node::Node;
 use crate::time::{Now, Time};
 use core::time::Duration;
-use grevy_proto::Zxid;
 use grevy_proto::txn::{DIGEST_VERSION, TxnDigest};
+use grevy_proto::{Epoch, Zxid};
 use grevy_tree::{Encoding, Tree};
 use grevy_zab::Output as PeerOutput;
 
-/// Least time between two replacements of a learner's state because of its digest.
-const DISTRUST_INTERVAL: Duration = Duration::from_secs(15 * 60);
+/// Least time between two series of repairs.
+const SERIES_INTERVAL: Duration = Duration::from_secs(15 * 60);
+/// Most repairs in a series. A server has as many folders for copies, so the first copy stays.
+const LONGEST_SERIES: u8 = 3;
+
+/// A learner's repairs: the replacements of its state because of a digest.
+#[derive(Debug, Default)]
+pub(crate) struct Repairs {
+    /// Beginning of the last repair.
+    last: Option<Time>,
+    /// Number of repairs in the last series.
+    series: u8,
+    /// Whether a digest has agreed with the leader's since the last repair began.
+    has_helped: bool,
+    /// The epoch whose leader has sent the state here, since the last repair began. A follower's snapshot does not count.
+    source: Option<Epoch>,
+}
+
+impl Repairs {
+    /// Begins a repair under the leader of `epoch`, if one is due. Another server's snapshot may have been wrong itself.
+    fn begin(&mut self, now: Time, epoch: Epoch) -> bool {
+        let is_over = |last: Time| self.has_helped && now - last >= SERIES_INTERVAL;
+        let series = match self.last.is_none_or(is_over) {
+            true => 1,
+            false if self.series < LONGEST_SERIES && self.source != Some(epoch) => self.series + 1,
+            false => return false,
+        };
+        *self = Self {
+            last: Some(now),
+            series,
+            ..Self::default()
+        };
+        true
+    }
+}
 
 impl Node {
     /// Whether this server has left a leader whose digest differed, and no digest has agreed since. Either state may be the wrong one.
     pub fn differs_from_leader(&self) -> bool {
-        self.distrusted.is_some() && !self.digests_agreed
+        self.repairs.last.is_some() && !self.repairs.has_helped
+    }
+
+    /// Notes who has sent the snapshot that is being installed.
+    pub(crate) fn note_source_of_state(&mut self) {
+        let is_leader = self.peer.learns_from_leader();
+        self.repairs.source = is_leader.then(|| self.peer.epochs().accepted);
     }
 
     /// Compares the state's digest with the leader's. Returns whether applying can go on. After a
     /// mismatch, a learner first checks whether only the character set of the leader's paths may
     /// differ. If the data differs, it stops serving and has its state replaced by the leader's:
-    /// it must not answer from wrong data (P29). That happens at most once per `DISTRUST_INTERVAL`,
-    /// and not again if it did not help.
+    /// it must not answer from wrong data (P29). [`Repairs`] limits how often that happens.
     pub(crate) fn compare_digest(
         &mut self,
         now: Now,
@@ -40,7 +78,7 @@ impl Node {
             tree.expect_other_digests();
         }
         if tree.agrees(digest.digest) {
-            self.digests_agreed = true;
+            self.repairs.has_helped = true;
             return true;
         }
         // The digest is that of the epoch's leader. Grevy always uses UTF-8.
@@ -72,15 +110,15 @@ impl Node {
             )));
             return true;
         }
-        let is_due = |last: Time| self.digests_agreed && now.time - last >= DISTRUST_INTERVAL;
-        if self.peer.leads() || !self.distrusted.is_none_or(is_due) {
+        // A former leader may have been left for its wrong data. The present one's first digest decides.
+        let epoch = self.peer.epochs().accepted;
+        let is_by_present = zxid.epoch() == epoch && !self.peer.leads();
+        if !is_by_present || !self.repairs.begin(now.time, epoch) {
             if self.tally.digest_mismatches == 1 {
                 self.note(why);
             }
             return true;
         }
-        self.distrusted = Some(now.time);
-        self.digests_agreed = false;
         self.drop_clients();
         self.peer.distrust(now.time, &why);
         self.follow_up(now);

@@ -21,6 +21,7 @@
 use crate::config::NodeConfig;
 use crate::connection::ClientId;
 use crate::cut_off::Silence;
+use crate::digest_check::Repairs;
 use crate::digest_log::DigestLog;
 use crate::drafts::Drafts;
 use crate::effort;
@@ -210,10 +211,7 @@ pub struct Node {
     pub(crate) digests: DigestLog,
     pub(crate) tally: Tally,
     pub(crate) noted: Noted,
-    /// When a state that differed from the leader's last made this learner ask for a snapshot.
-    pub(crate) distrusted: Option<Time>,
-    /// Whether a digest has agreed with the leader's since then.
-    pub(crate) digests_agreed: bool,
+    pub(crate) repairs: Repairs,
     /// The epoch whose leader's digest was compared last.
     pub(crate) compared: Epoch,
     pub(crate) random: u64,
@@ -355,8 +353,7 @@ impl Node {
             digests: DigestLog::default(),
             tally: Tally::default(),
             noted: Noted::default(),
-            distrusted: None,
-            digests_agreed: false,
+            repairs: Repairs::default(),
             compared: Epoch(0),
             random: config.seed | 1,
             configured: None,

@@ -78,6 +78,7 @@ impl Node {
             self.applied = tree.last_zxid();
             self.forget_old_upgrades(now.time);
             self.peer.set_written(written(tree));
+            self.note_source_of_state();
             self.peer.snapshot_installed(now.time);
             self.follow_up(now);
         }

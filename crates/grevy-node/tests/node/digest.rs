@@ -87,3 +87,22 @@ fn a_learner_that_the_quorum_needs_is_repaired_at_once() {
     cluster.run_until("it stops serving", SECONDS, |c| !c.serves(at));
     cluster.run_within("it serves", Duration::from_secs(1), |c| c.serves(at));
 }
+
+#[test]
+fn a_former_leader_s_wrong_digest_drives_nobody_from_the_next_leader() {
+    let (mut cluster, leader, writer) = started(1);
+    let late = 3;
+    cluster.create(leader, writer, "/before");
+    cluster.run_until("it is there", SECONDS, |c| c.exists(late, "/before"));
+    cluster.finish_all();
+    cluster.kill(late);
+    cluster.corrupt(leader, "/before/rot");
+    cluster.create(leader, writer, "/a");
+    cluster.run_for(Duration::from_secs(1));
+    assert!(cluster.leader().is_some_and(|next| next != leader));
+    cluster.start(late);
+    cluster.run_for(Duration::from_secs(5));
+    assert!(cluster.exists(late, "/a"));
+    assert_eq!(cluster.node(late).digest_mismatches(), 1);
+    assert!(!cluster.node(late).differs_from_leader());
+}

@@ -171,6 +171,11 @@ impl Peer {
         matches!(&self.role, Role::Learning(learner) if pasts.contains_key(&learner.leader))
     }
 
+    /// Whether this learner is connected to the leader itself, or tries to be.
+    pub fn learns_from_leader(&self) -> bool {
+        matches!(&self.role, Role::Learning(learner) if learner.dials() == learner.leader)
+    }
+
     /// The epoch that this server serves in, or that its history is from.
     pub fn epoch(&self) -> Epoch {
         match &self.role {

@@ -59,10 +59,7 @@ impl Cluster {
 
     /// Changes the server's state without a transaction.
     pub fn corrupt(&mut self, at: usize, path: &str) {
-        if self.leader() == Some(at) {
-            // Each server finds a mismatch for each transaction of this leader.
-            (0..self.len()).for_each(|other| self.run(other).corrupted = u32::MAX - 1);
-        }
+        self.has_wrong_digests |= self.leader() == Some(at);
         let run = self.run(at);
         run.corrupted += 1;
         let txn = Txn::Create(CreateTxn {

@@ -147,6 +147,8 @@ pub struct Cluster {
     pub leaders_are_java: bool,
     /// Whether learners introduce themselves as ZooKeeper's do.
     pub learners_are_java: bool,
+    /// Whether a leader's state was changed. Each server then finds a mismatch for each transaction of that leader.
+    has_wrong_digests: bool,
     /// Servers that refuse each connection to their quorum ports once it is up.
     pub refusing: BTreeSet<usize>,
 }
@@ -222,6 +224,7 @@ impl Cluster {
             confirm_reads: false,
             leaders_are_java: false,
             learners_are_java: false,
+            has_wrong_digests: false,
             refusing: BTreeSet::new(),
         }
     }

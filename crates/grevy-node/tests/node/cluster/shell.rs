@@ -279,7 +279,11 @@ impl Shell for Called<'_> {
             .apply_committed(now, &mut run.tree, &run.watches, &run.clients);
         assert!(run.tree.last_zxid() >= before);
         let expected = u64::from(run.corrupted);
-        assert!(run.node.digest_mismatches() <= expected, "digests differ");
+        let is_expected = run.node.digest_mismatches() <= expected;
+        assert!(
+            is_expected || self.cluster.has_wrong_digests,
+            "digests differ"
+        );
     }
 
     fn carry_out(&mut self, output: Output) {
