@@ -61,6 +61,8 @@ pub struct History {
     pub searched_in_vain: BTreeSet<LinkId>,
     /// Whether the servers have two histories. Most checkers know only one.
     pub is_split: bool,
+    /// The zxid at which a server's memory failed. Later transactions may have wrong digests.
+    pub spoiled_after: Option<i64>,
     /// Violations that were found during the run.
     pub violations: Vec<Violation>,
 }
@@ -279,6 +281,7 @@ impl History {
             restores: BTreeMap::new(),
             searched_in_vain: BTreeSet::new(),
             is_split: false,
+            spoiled_after: None,
             violations: Vec::new(),
         }
     }

@@ -118,6 +118,8 @@ pub enum Bug {
     OverlooksRivals,
     /// Adopts a draft although other writes have changed its znodes.
     TrustsOldDrafts,
+    /// Keeps no copy of data that is replaced because the leader's has another digest.
+    TrustsWrongLeader,
 }
 
 impl Bug {
@@ -178,6 +180,7 @@ impl Bug {
         Self::ForgetsDeparture,
         Self::KeepsStranded,
         Self::TrustsOldDrafts,
+        Self::TrustsWrongLeader,
     ];
 
     /// Returns the name for the command line.

@@ -24,6 +24,7 @@ mod stranded;
 mod strange;
 mod turmoil;
 mod unknown_epoch;
+mod wrong_data;
 
 pub use aside::{lagging, with_other_data};
 pub use bare::{Absence, bare_quorum, frozen_before_newleader};
@@ -53,6 +54,7 @@ pub use stranded::{stranded_clients, stranded_clients_with};
 pub use strange::emptied_beside_strange_data;
 pub use turmoil::turmoil;
 pub use unknown_epoch::unknown_epoch;
+pub use wrong_data::{Spoiled, wrong_data};
 
 use crate::ensemble::Ensemble;
 use crate::model::log_file;

@@ -21,11 +21,13 @@ mod quorum;
 mod receive;
 mod restoring;
 mod snapshots;
+mod spoiled;
 mod start;
 mod starved;
 mod stopping;
 mod upkeep;
 
+pub(crate) use spoiled::{SPOILED, is_spoiled};
 pub(crate) use start::StartError;
 pub use starved::Threads;
 
@@ -533,7 +535,7 @@ impl Server {
         }
         let before = std::mem::replace(&mut run.noted, applied);
         p23::applied(ctx, server, before, applied);
-        if run.node.digest_mismatches() > 0 {
+        if run.node.digest_mismatches() > 0 && ctx.history.spoiled_after.is_none() {
             let what = format!("s{server} has another digest than the leader");
             ctx.history.violate("P29", what);
         }
@@ -558,7 +560,8 @@ impl Server {
         let Some(run) = &self.run else {
             return;
         };
-        if run.service != Service::Open {
+        // The scene that has spoiled a state judges that state.
+        if run.service != Service::Open || is_spoiled(&run.tree) {
             return;
         }
         ctx.counts.did("states dumped");

@@ -60,7 +60,7 @@ const ALONE: &[(Bug, &[&str])] = &[
 /// [`Bug::MistakesHistories`], [`Bug::EndsWithoutAWord`], [`Bug::CountsTheRemoved`], [`Bug::CountsUnwritten`],
 /// [`Bug::ForgetsPauses`], [`Bug::OverlooksUnread`], [`Bug::ForgetsHandshakes`], [`Bug::EndsUnasked`], [`Bug::AwaitsWholePackets`],
 /// [`Bug::DeletesWhatItGivesUp`], [`Bug::GivesUpForEver`], [`Bug::ForgetsChangesMeanwhile`],
-/// [`Bug::RestoresAlone`], [`Bug::ForgetsRoutes`], [`Bug::ForgetsAges`], [`Bug::ForgetsToConfirm`] and [`Bug::TrustsItself`].
+/// [`Bug::RestoresAlone`], [`Bug::ForgetsRoutes`], [`Bug::ForgetsAges`], [`Bug::TrustsWrongLeader`], [`Bug::ForgetsToConfirm`] and [`Bug::TrustsItself`].
 const ENSEMBLES: &[(Bug, &[&str])] = &[
     (Bug::AckBeforeSync, &["P27", "P28", "P30"]),
     (

@@ -1,17 +1,17 @@
 //! Runs scenes of ensembles with several seeds, and again with a planted bug that they must show.
 
 use grevy_sim::scenes::{
-    Absence, Deafness, Failing, Loss, Order, Outage, Ports, RestoredFrom, Sessions, Trouble,
-    WithoutVote, all_restored, backup_and_down, bare_quorum, change_broken_off, change_half_heard,
-    change_interrupted, changing_masters, counter_runs_out, deaf_servers, dying_clients,
-    emptied_after_growth, emptied_and_down, emptied_beside_strange_data, frozen_before_newleader,
-    full_together, heir_that_stands_still, held_lock, interrupted_elections, java_learners,
-    lagging, lagging_and_damaged, leader_cut_off, leader_removed, lost_for_good,
-    lost_server_returns, member_ran_alone, one_becomes_three, partial_partition, passing_data,
-    restored_amid_faults, restored_and_down, restored_heir, restored_while_running,
-    rolling_restart, stranded_clients, stranded_clients_with, turmoil, two_emptied,
-    two_voters_changed_at_once, unknown_epoch, unreachable_heir, vote_given_back,
-    voters_changed_by_files, with_other_data,
+    Absence, Deafness, Failing, Loss, Order, Outage, Ports, RestoredFrom, Sessions, Spoiled,
+    Trouble, WithoutVote, all_restored, backup_and_down, bare_quorum, change_broken_off,
+    change_half_heard, change_interrupted, changing_masters, counter_runs_out, deaf_servers,
+    dying_clients, emptied_after_growth, emptied_and_down, emptied_beside_strange_data,
+    frozen_before_newleader, full_together, heir_that_stands_still, held_lock,
+    interrupted_elections, java_learners, lagging, lagging_and_damaged, leader_cut_off,
+    leader_removed, lost_for_good, lost_server_returns, member_ran_alone, one_becomes_three,
+    partial_partition, passing_data, restored_amid_faults, restored_and_down, restored_heir,
+    restored_while_running, rolling_restart, stranded_clients, stranded_clients_with, turmoil,
+    two_emptied, two_voters_changed_at_once, unknown_epoch, unreachable_heir, vote_given_back,
+    voters_changed_by_files, with_other_data, wrong_data,
 };
 use grevy_sim::{Bug, Outcome};
 use std::time::Duration;
@@ -624,4 +624,23 @@ fn a_connected_quorum_elects_a_leader_beside_candidates_that_few_reach() {
             );
         }
     }
+}
+
+#[test]
+fn wrong_data_is_replaced_or_leaves_a_copy_of_the_right_data() {
+    for spoiled in Spoiled::ALL {
+        // Seed 9 has wrong digests behind the first one. With seed 47, an observer learns from the former leader.
+        for seed in [1, 2, 9, 47] {
+            let outcome = wrong_data(seed, spoiled, None);
+            let failure = outcome.failure();
+            assert!(outcome.violations.is_empty(), "{spoiled:?} {failure}");
+            assert_eq!(outcome.counts.of("states spoiled"), 1, "{failure}");
+        }
+    }
+}
+
+#[test]
+fn right_data_that_is_replaced_without_a_copy_is_seen() {
+    let outcome = wrong_data(1, Spoiled::NeededLeader, Some(Bug::TrustsWrongLeader));
+    assert!(outcome.violations.iter().any(|it| it.property == "P33"));
 }

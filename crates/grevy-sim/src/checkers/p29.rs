@@ -37,6 +37,10 @@ pub fn check_dump(case: &mut Case<'_>, dump: &Dump, state: &Model) {
 
 /// Compares a transaction's digest with that of the state after it.
 pub fn check_digest(case: &mut Case<'_>, entry: &LoggedTxn, state: &Model) {
+    let spoiled_after = case.history.spoiled_after;
+    if spoiled_after.is_some_and(|zxid| entry.zxid > zxid) {
+        return;
+    }
     let expected = match entry.change {
         Change::Error(_) => None,
         _ if !case.digest => None,

@@ -9,6 +9,7 @@ use crate::server::{SET_ASIDE, Server};
 use crate::world::World;
 use grevy_proto::{Epoch, Zxid};
 use grevy_storage::{Dirs, Store};
+use grevy_tree::Tree;
 use std::time::Duration;
 
 /// Index of the server that starts late.
@@ -27,7 +28,7 @@ pub fn with_other_data(seed: u64, bug: Option<Bug>) -> Outcome {
         restart(world, LATE);
         world.run_for(Duration::from_secs(5));
         let server = &world.servers[LATE];
-        if server.serves() && !has_copy(world, server, last) {
+        if server.serves() && !copies(world, server).any(|copy| copy.last_zxid() == last) {
             let what = format!("s{LATE} has given up its data without a copy");
             return world.ctx.history.violate("P33", what);
         }
@@ -61,14 +62,16 @@ pub(super) fn fill(world: &mut World, last: Zxid) {
     ctx.history.base = base;
 }
 
-/// Whether the server has a valid copy that ends at `last`.
-fn has_copy(world: &World, server: &Server, last: Zxid) -> bool {
-    let mut tree = Builder::new(server.tree_config.clone());
-    let opened = Store::open(
-        server.disk.fork().shared(),
-        Dirs::both(format!("{SET_ASIDE}/1")),
-        Server::open_options(&world.ctx.options),
-        &mut tree,
-    );
-    opened.is_ok() && tree.finish().last_zxid() == last
+/// Returns the states in the server's valid copies.
+pub(super) fn copies(world: &World, server: &Server) -> impl Iterator<Item = Tree> {
+    (1..=3).filter_map(|folder: u8| {
+        let mut tree = Builder::new(server.tree_config.clone());
+        let opened = Store::open(
+            server.disk.fork().shared(),
+            Dirs::both(format!("{SET_ASIDE}/{folder}")),
+            Server::open_options(&world.ctx.options),
+            &mut tree,
+        );
+        opened.is_ok().then(|| tree.finish())
+    })
 }

@@ -280,7 +280,7 @@ fn use_briefly(world: &mut World) {
 
 /// Has each client send an operation on its own znode, again and again, until all servers that run have
 /// all these znodes, or (`exist` is false) none has any. Returns whether that happens.
-fn order_until(
+pub(super) fn order_until(
     world: &mut World,
     exist: bool,
     path: impl Fn(usize) -> String,
@@ -319,7 +319,7 @@ fn await_old_data(world: &mut World) {
     world.ctx.history.violate("P32", what);
 }
 
-fn create(path: &str, flags: i32) -> Operation {
+pub(super) fn create(path: &str, flags: i32) -> Operation {
     Operation::Create(CreateOp {
         op: CreateCall::Create,
         path: path.to_owned(),

@@ -439,7 +439,10 @@ impl Server {
             received.reload()?;
         }
         let is_given_up = run.node.peer().makes_way() && !run.tree.is_untouched();
+        let may_be_right =
+            run.node.differs_from_leader() && ctx.options.bug != Some(Bug::TrustsWrongLeader);
         let goes_on = !is_given_up
+            && !may_be_right
             && received.tree.descends_from(&run.tree)
             && !run.store.looks_acknowledged(log, run.tree.last_zxid());
         let replaced = match goes_on {
