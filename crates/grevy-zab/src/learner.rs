@@ -87,6 +87,8 @@ pub(crate) struct Learner {
     kept_since: Option<Time>,
     /// The time of the next attempt, after a connection that ended without an answer.
     redial: Option<Time>,
+    /// The time of a Java leader's first answer in a phase.
+    first_answer: Option<(Phase, Time)>,
 }
 
 #[derive(Debug)]
@@ -154,6 +156,7 @@ impl Learner {
             is_needed: false,
             kept_since: None,
             redial: None,
+            first_answer: None,
         }
     }
 
@@ -234,14 +237,21 @@ impl Learner {
     }
 
     /// Sets how long the leader may be silent while this server joins. A Grevy leader sends pings from LEADERINFO on, except inside a
-    /// snapshot, which flows while it is written. ZooKeeper's leaders get `initLimit`, because they load their data first.
+    /// snapshot, which flows while it is written.
     fn limit_silence(&self, common: &mut Common) {
-        let timeout = match common.may_be_grevy(self.dials()) {
-            true => common.agreement(),
-            false => common.timing.init,
-        };
+        let timeout = common.agreement();
         if let Some(link) = self.link {
             common.output(Output::LinkTimeout { link, timeout });
+        }
+    }
+
+    /// Gives a Java leader more time, because it has answered on the election port. Such a leader is silent while it loads or
+    /// saves its data. Answers count for `initLimit` in each phase.
+    pub fn renew_patience(&mut self, common: &mut Common, now: Time) {
+        self.first_answer.take_if(|(phase, _)| *phase != self.phase);
+        let (_, since) = *self.first_answer.get_or_insert((self.phase, now));
+        if now - since < common.timing.init {
+            self.limit_silence(common);
         }
     }
 

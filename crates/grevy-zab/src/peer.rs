@@ -5,6 +5,7 @@
 //! bytes that are not decoded here.
 
 mod ahead;
+mod asking;
 mod election_port;
 mod heard;
 mod heir;
@@ -153,6 +154,7 @@ pub struct Peer {
     refusals: Option<Refusals>,
     /// The leader whose snapshot had no room or whose state differs, and when this server joins that leader again.
     put_off: Option<(ServerId, Time)>,
+    asking: Option<asking::Asking>,
 }
 
 impl Peer {
@@ -328,6 +330,7 @@ impl Peer {
             yields_until: None,
             refusals: None,
             put_off: None,
+            asking: None,
         }
     }
 }
@@ -374,6 +377,7 @@ impl Peer {
             },
             Role::Retired => Ok(()),
         };
+        let result = result.and_then(|()| self.ask_java_servers(now));
         self.judge(now, result);
         self.advance(now);
     }
@@ -429,6 +433,7 @@ impl Peer {
             return;
         }
         self.end_relay(&why);
+        self.asking = None;
         let has_served = self.leads() || self.leader_link().is_some();
         if has_served {
             self.masters.clear();
@@ -464,6 +469,7 @@ impl Peer {
     pub fn retire(&mut self, why: &str) {
         self.end_relay(why);
         self.refuse_observers(why);
+        self.asking = None;
         match core::mem::replace(&mut self.role, Role::Retired) {
             Role::Leading(leader) => leader.end(&mut self.common, why),
             Role::Learning(learner) => learner.end(&mut self.common, why),
@@ -572,6 +578,7 @@ impl Peer {
         if let Role::Learning(learner) = &mut self.role {
             learner.note_wait(&self.common, now);
         }
+        self.note_wait_for_java(now);
         self.send_away_late();
         self.refresh_vote(now);
         self.begin_relay(now);

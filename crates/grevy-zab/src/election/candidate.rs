@@ -48,12 +48,7 @@ impl VoterStatus {
 impl Candidate {
     /// Returns its vote for itself in a round; for nobody if it abstains, or does not vote.
     pub(super) fn vote(&self, votes: bool, round: i64) -> Vote {
-        let nobody = Vote {
-            leader: ServerId(i64::MIN),
-            zxid: Zxid(i64::MIN),
-            round,
-            epoch: i64::MIN,
-        };
+        let nobody = Vote::for_nobody(round);
         match self.voter_status {
             VoterStatus::Abstaining | VoterStatus::Refuted => Vote {
                 zxid: Zxid(-1),

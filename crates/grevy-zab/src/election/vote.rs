@@ -19,6 +19,16 @@ pub struct Vote {
 }
 
 impl Vote {
+    /// Returns the vote of a server that elects nobody, as observers send it.
+    pub(crate) fn for_nobody(round: i64) -> Self {
+        Self {
+            leader: ServerId(i64::MIN),
+            zxid: Zxid(i64::MIN),
+            round,
+            epoch: i64::MIN,
+        }
+    }
+
     /// Whether this vote's leader has the longer history, or the higher number where histories
     /// are equally long. Rounds do not matter.
     pub fn beats(&self, other: &Self) -> bool {

@@ -165,6 +165,11 @@ impl Leader {
         self.phase == Phase::Discovery && !common.members.is_quorum(has_come)
     }
 
+    /// Whether `server` has elected this one, which is not established, and has no connection here.
+    pub fn misses_elector(&self, server: ServerId) -> bool {
+        !self.is_established() && self.electors.contains(&server) && !self.is_linked(server)
+    }
+
     /// Whether a ping was due so long ago that the learners have left. They may have another leader by now.
     pub(super) fn stood_still(&self, common: &Common, now: Time) -> bool {
         now > self.next_ping + common.silence()

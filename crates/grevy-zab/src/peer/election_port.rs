@@ -22,6 +22,7 @@ impl Peer {
         }
         self.hear_past(now, from, message);
         self.hear_behind_link(from);
+        self.hear_answer(now, from);
         match self.role {
             Role::Draining { .. } => self.heard.hear(now, from, message),
             Role::Leading(_) | Role::Learning(_) => {

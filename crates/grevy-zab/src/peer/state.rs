@@ -170,6 +170,11 @@ impl Peer {
 
     /// When [`Peer::handle_timeout`] is due next.
     pub fn next_timeout(&self) -> Option<Time> {
+        let times = [self.next_of_role(), self.asking.map(|it| it.next)];
+        times.into_iter().flatten().min()
+    }
+
+    fn next_of_role(&self) -> Option<Time> {
         match &self.role {
             Role::Draining { until, .. } if self.common.is_settled() => Some(*until),
             Role::Learning(learner) => match &self.relay {

@@ -1,0 +1,169 @@
+//! Questions to the Java servers that this server waits for.
+//!
+//! A Java server tells on the election port what it does, but only to servers that look for a leader. It answers from a
+//! thread of its own, also while it loads or saves its data. A vote for nobody therefore serves as a question. The answers tell
+//! a busy leader from a frozen one, and show that an elector has gone to another leader.
+
+use super::{Peer, Role};
+use crate::common::RoleEnded;
+use crate::election::Vote;
+use crate::time::Time;
+use alloc::format;
+use alloc::vec::Vec;
+use core::time::Duration;
+use grevy_proto::ServerId;
+use grevy_proto::election::PeerState;
+
+/// A wait for Java servers.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Asking {
+    /// The time of the next question.
+    pub next: Time,
+    /// The sum of the intervals since the last answer. Unlike the clock, it leaves out pauses of this server.
+    unanswered: Duration,
+}
+
+impl Peer {
+    /// Begins or ends the wait. Most waits end before the first question.
+    pub(super) fn note_wait_for_java(&mut self, now: Time) {
+        let begun = Asking {
+            next: now + self.common.ping_interval(),
+            unanswered: Duration::ZERO,
+        };
+        let waits = !self.awaited_java_servers().is_empty();
+        self.asking = waits.then(|| self.asking.unwrap_or(begun));
+    }
+
+    /// Asks, if that is due. Ends the role of a learner whose connection has not come about, and whose questions get no answers.
+    pub(super) fn ask_java_servers(&mut self, now: Time) -> Result<(), RoleEnded> {
+        let Some(asking) = self.asking.as_mut().filter(|it| it.next <= now) else {
+            return Ok(());
+        };
+        let interval = self.common.ping_interval();
+        asking.next = now + interval;
+        asking.unanswered += interval;
+        // A connection has a time limit of its own, which answers renew. A frozen server ends no handshake of TLS or SASL.
+        if let Role::Learning(learner) = &self.role
+            && learner.link().is_none()
+            && asking.unanswered >= self.common.agreement()
+        {
+            let text = format!("server {} does not answer on any port", learner.dials().0);
+            return Err(RoleEnded(text));
+        }
+        for server in self.awaited_java_servers() {
+            self.notify(server, PeerState::Looking, Vote::for_nobody(self.round));
+        }
+        Ok(())
+    }
+
+    /// Takes a message on the election port as a sign of life of the Java server that this one joins.
+    pub(super) fn hear_answer(&mut self, now: Time, from: ServerId) {
+        if let (Some(asking), Role::Learning(learner)) = (&mut self.asking, &mut self.role)
+            && learner.dials() == from
+        {
+            asking.unanswered = Duration::ZERO;
+            learner.renew_patience(&mut self.common, now);
+        }
+    }
+
+    fn awaited_java_servers(&self) -> Vec<ServerId> {
+        let is_awaited = |server: &ServerId| match &self.role {
+            Role::Learning(learner) => !learner.serves() && learner.dials() == *server,
+            Role::Leading(leader) => leader.misses_elector(*server),
+            Role::Draining { .. } | Role::Looking(_) | Role::Retired => false,
+        };
+        let java = self.common.java_voters.iter().copied();
+        java.filter(is_awaited).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::output::{LinkId, Output, Part};
+    use crate::testing::{at, elected, follower, introduce, member, outputs, save, says};
+    use grevy_proto::quorum::Packet;
+
+    const LINK: LinkId = LinkId(1);
+    const JAVA: ServerId = ServerId(2);
+
+    /// Runs the peer for a minute, or until it looks for a leader. Each question gets the `answer`, if there is one.
+    ///
+    /// Returns the second in which the peer looked, or in which its silent connection would have ended.
+    fn gives_up(peer: &mut Peer, answer: Option<(PeerState, i64)>) -> Option<u64> {
+        let (mut now, mut link_ends) = (Time(0), None);
+        while now < Time(0) + Duration::from_secs(60) {
+            while let Some(output) = peer.poll() {
+                match output {
+                    Output::Became(Part::Looking { .. }) => return Some(now.0 / 1_000_000),
+                    Output::LinkTimeout { timeout, .. } => link_ends = Some(now + timeout),
+                    Output::Notify { to, message } if message.leader == ServerId(i64::MIN) => {
+                        assert_eq!((message.state, message.round), (PeerState::Looking, 1));
+                        if let Some((state, leader)) = answer {
+                            peer.handle_notification(now, to, &says(state, leader, at(1, 7)));
+                        }
+                    }
+                    _ => {}
+                }
+            }
+            now = peer.next_timeout().into_iter().chain(link_ends).min()?;
+            if Some(now) == link_ends {
+                return Some(now.0 / 1_000_000);
+            }
+            peer.handle_timeout(now);
+        }
+        None
+    }
+
+    /// Returns server 1, which dials the Java leader. `initLimit` is 30 s, and the short time 7.5 s.
+    fn dialling() -> Peer {
+        let mut peer = member(1, at(1, 3), at(1, 7));
+        peer.common.timing.init = Duration::from_secs(30);
+        outputs(&mut peer);
+        for (from, state) in [(2, PeerState::Leading), (3, PeerState::Following)] {
+            peer.handle_notification(Time(0), ServerId(from), &says(state, JAVA.0, at(1, 7)));
+        }
+        peer
+    }
+
+    #[test]
+    fn a_silent_java_leader_gets_the_init_limit_only_if_it_answers_questions() {
+        for (answer, expected) in [(None, 7), (Some((PeerState::Leading, JAVA.0)), 37)] {
+            let mut peer = dialling();
+            peer.link_dialled(Time(0), LINK);
+            assert_eq!(gives_up(&mut peer, answer), Some(expected));
+        }
+    }
+
+    #[test]
+    fn a_handshake_with_a_java_leader_is_awaited_only_while_it_answers_questions() {
+        for (answer, expected) in [(None, Some(7)), (Some((PeerState::Leading, JAVA.0)), None)] {
+            assert_eq!(gives_up(&mut dialling(), answer), expected);
+        }
+    }
+
+    #[test]
+    fn an_elected_server_soon_learns_that_its_java_elector_has_another_leader() {
+        for (leader, expected) in [(3, 0), (2, 7)] {
+            let mut peer = elected(at(1, 3), at(1, 7));
+            let answer = Some((PeerState::Following, leader));
+            assert_eq!(gives_up(&mut peer, answer), Some(expected));
+        }
+    }
+
+    #[test]
+    fn servers_that_have_come_or_serve_are_asked_nothing() {
+        let mut leader = elected(at(1, 3), at(1, 7));
+        introduce(&mut leader, Time(0), LINK, 1);
+        assert!(leader.asking.is_none());
+
+        let mut learner = follower(at(1, 3), at(1, 7), JAVA.0, LINK);
+        assert!(learner.asking.is_some());
+        let (zxid, config) = (at(2, 0), "".into());
+        learner.handle_packet(Time(0), LINK, Packet::Diff(at(1, 7)));
+        learner.handle_packet(Time(0), LINK, Packet::NewLeader { zxid, config });
+        save(&mut learner);
+        learner.handle_packet(Time(0), LINK, Packet::UpToDate);
+        assert!(learner.asking.is_none());
+    }
+}
