@@ -8,6 +8,7 @@ use crate::clients::Clients;
 use crate::connection::CloseReason;
 use crate::node::Node;
 use crate::output::Service;
+use crate::reports::PlainLeader;
 use crate::time::Time;
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -28,6 +29,8 @@ pub(crate) struct Silence {
     with_leader: BTreeSet<ServerId>,
     /// Whether this learner has counted as cut off at any look.
     was_cut_off: bool,
+    /// The time up to which a Java leader has been told of sessions.
+    reported: Time,
 }
 
 impl Node {
@@ -83,6 +86,7 @@ impl Node {
                 .chain(self.peer.direct_leader())
                 .collect(),
             was_cut_off: false,
+            reported: self.reported,
         });
         silence.next_look = now + (self.peer.ping_interval() / LOOKS).max(Duration::from_millis(1));
         // The leader's pings may wait behind watch events here. The leader knows that, and keeps the sessions.
@@ -90,7 +94,14 @@ impl Node {
             silence.looks += 1;
             silence.with_leader.extend(self.peer.lost_with_leader());
             self.peer.tell_of_silence();
+            if silence.looks % LOOKS == 1 && self.plain_leader == PlainLeader::Java {
+                let since = core::mem::replace(&mut silence.reported, now);
+                self.report_to_silent_leader(since, now, clients);
+            }
         }
+        let Some(silence) = &mut self.silence else {
+            return;
+        };
         let goes_on = self
             .peer
             .members()

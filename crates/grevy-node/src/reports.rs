@@ -139,6 +139,21 @@ impl Node {
         self.peer.send(leader, Packet::Ping { zxid, heard });
     }
 
+    /// Tells a silent Java leader of the sessions that were heard `since` then. After a pause, such a leader ends sessions
+    /// without asking first. The next regular report names these sessions again, because this one may be lost.
+    pub(crate) fn report_to_silent_leader(
+        &mut self,
+        since: Time,
+        now: Time,
+        clients: &impl Clients,
+    ) {
+        let heard = Search::new(since, now).finish(now, &self.clock, clients);
+        if let Some(leader) = self.peer.leader_link().filter(|_| !heard.is_empty()) {
+            let (zxid, heard) = (self.applied, Some(heard.iter().map(Sign::entry).collect()));
+            self.peer.send(leader, Packet::Ping { zxid, heard });
+        }
+    }
+
     /// Names the clients that have stayed through an election, without waiting for a ping. The leader awaits late reports only for sessions that one has named.
     pub(crate) fn report_kept_clients(&mut self, now: Now, clients: &impl Clients) {
         if let Some(leader) = self.peer.leader_link()

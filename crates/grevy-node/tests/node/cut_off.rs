@@ -3,6 +3,7 @@
 use crate::cluster::{Cluster, TICK};
 use crate::turns::{OBSERVER, started};
 use grevy_node::ClientId;
+use grevy_proto::quorum::{ECHO, Packet};
 use grevy_proto::{OpCode, SessionId};
 
 /// Opens a session with a timeout of so many ticks.
@@ -211,4 +212,22 @@ fn sessions_wait_for_the_first_report_of_a_learner_that_has_come_back() {
     assert!(lasts(&mut cluster, at, client, 6));
     let are_open = [live, dead].map(|session| cluster.knows_session(leader, session));
     assert_eq!(are_open, [true, false]);
+}
+
+/// The leader here is a Grevy server, which ends sessions only while reports of a quorum arrive.
+#[test]
+fn a_silent_java_leader_is_told_of_live_sessions_only() {
+    let (mut cluster, [leader, at, _]) = started(|it| {
+        (it.sync_limit, it.leaders_are_java) = (60, true);
+    });
+    let [(client, live), (_, dead)] = [(); 2].map(|()| open(&mut cluster, at, 4));
+    let (session, valid) = (ECHO, true);
+    cluster.forge(leader, at, &Packet::Revalidated { session, valid });
+    cluster.finish_all();
+    cluster.held_up.extend((0..4).map(|to| (leader, to)));
+    assert!(lasts(&mut cluster, at, client, 20));
+    cluster.held_up.clear();
+    cluster.finish_all();
+    let is_open = [live, dead].map(|it| cluster.knows_session(leader, it));
+    assert_eq!(is_open, [true, false]);
 }
