@@ -7,7 +7,7 @@ use crate::node::{Node, Queued};
 use crate::outcome;
 use crate::request::Asker;
 use crate::time::Now;
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use grevy_proto::txn::{TxnEntry, TxnHeader};
@@ -17,14 +17,14 @@ use grevy_tree::Tree;
 impl Node {
     /// Submits the requests again that have waited for this leader, as far as their connections go on.
     pub(crate) fn submit_all_again(&mut self, now: Now, tree: &Tree, clients: &impl Clients) {
-        let proposed = Proposed::of(&self.queue);
+        let mut proposed = Proposed::of(&self.queue);
         let all = self.forwarding.take_all();
         self.announce_route();
         for mut waiting in all {
             if clients.with(waiting.client, |c| c.closing().is_some()) != Some(false) {
                 continue;
             }
-            match proposed.has_outcome_of(&waiting) {
+            match proposed.take_outcome_of(&waiting) {
                 true => {
                     waiting.was_kept = true;
                     self.forwarding.push(waiting);
@@ -92,7 +92,11 @@ impl Node {
 
 /// The transactions that are proposed and not applied, in the order of their sessions and request numbers. Searching
 /// the node's queue for each of many requests would take seconds.
-pub(crate) struct Proposed(Vec<(TxnHeader, Arc<[u8]>)>);
+pub(crate) struct Proposed {
+    txns: Vec<(TxnHeader, Arc<[u8]>)>,
+    /// For the first place of a session and request number, the place behind the last outcome that was taken.
+    taken: BTreeMap<usize, usize>,
+}
 
 impl Proposed {
     pub(crate) fn of(queue: &VecDeque<Queued>) -> Self {
@@ -102,31 +106,42 @@ impl Proposed {
         });
         let mut txns: Vec<_> = txns.collect();
         txns.sort_by_key(|(header, _)| (header.session, header.cxid.0));
-        Self(txns)
+        let taken = BTreeMap::new();
+        Self { txns, taken }
     }
 
     /// Whether one of the transactions opens the session.
     pub(crate) fn opens(&self, session: SessionId) -> bool {
         let from = self
-            .0
+            .txns
             .partition_point(|(header, _)| header.session < session);
-        let headers = self.0[from..].iter().map(|(header, _)| header);
+        let headers = self.txns[from..].iter().map(|(header, _)| header);
         let mut own = headers.take_while(|header| header.session == session);
         own.any(|header| header.op == OpCode::CreateSession.wire())
     }
 
-    /// Whether one of the transactions may be the outcome of a request that was sent.
-    fn has_outcome_of(&self, waiting: &Waiting) -> bool {
+    /// Takes the next transaction that may be the outcome of a request that was sent. Returns whether there is one.
+    /// A client may give many requests the same number. Their outcomes are in the same order.
+    fn take_outcome_of(&mut self, waiting: &Waiting) -> bool {
         let request = &waiting.request;
+        if !waiting.is_sent_as(request.xid) {
+            return false;
+        }
         let key = |header: &TxnHeader| (header.session, header.cxid.0);
         let wanted = (request.session, request.xid.0);
-        let from = self.0.partition_point(|(header, _)| key(header) < wanted);
-        let mut alike = self.0[from..]
+        let first = self
+            .txns
+            .partition_point(|(header, _)| key(header) < wanted);
+        let from = self.taken.get(&first).copied().unwrap_or(first);
+        let mut alike = self.txns[from..]
             .iter()
             .take_while(|(header, _)| key(header) == wanted);
-        waiting.is_sent_as(request.xid)
-            && alike.any(|(_, entry)| {
-                TxnEntry::from_bytes(entry).is_ok_and(|it| outcome::is_possible(&it.txn, request))
-            })
+        let found = alike.position(|(_, entry)| {
+            TxnEntry::from_bytes(entry).is_ok_and(|it| outcome::is_possible(&it.txn, request))
+        });
+        if let Some(at) = found {
+            self.taken.insert(first, from + at + 1);
+        }
+        found.is_some()
     }
 }

@@ -322,3 +322,26 @@ fn a_refusal_that_is_committed_after_a_rejoin_answers_no_write_of_the_old_connec
     assert_eq!(cluster.replies(old, left), []);
     assert!(cluster.closing(old, left).is_some());
 }
+
+#[test]
+fn one_proposal_is_the_outcome_of_only_one_of_two_equal_requests() {
+    let mut cluster = Cluster::new(3, 0, 1);
+    cluster.start_all();
+    cluster.all_serve(SECONDS);
+    let leader = cluster.leader().unwrap();
+    let (at, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let client = cluster.connect(at);
+    opened(&mut cluster, at, client);
+    cluster.finish_all();
+    cluster.stuck.extend([leader, other]);
+    cluster.restart_xids();
+    cluster.create(at, client, "/twice");
+    cluster.finish_all();
+    cluster.restart_xids();
+    cluster.create(at, client, "/twice");
+    cluster.isolate(at, true);
+    cluster.run_until("it has left", SECONDS, |c| !c.serves(at));
+    cluster.isolate(at, false);
+    cluster.run_within("its return", SECONDS, |c| c.serves(at));
+    assert_eq!(cluster.closing(at, client), Some(CloseReason::RequestLost));
+}
