@@ -99,7 +99,7 @@ pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
             shared.metrics.sessionless_connections_expired.add(expired);
         }
         shared.lingering.enforce(now, |_| true);
-        shared.clients.make_room();
+        shared.clients.make_room().await;
         // Those who were let in may have left without asking for anything.
         shared.clients.let_in();
         let time = shared.clock.time();
