@@ -4,8 +4,11 @@ import contextlib
 import os
 import re
 import select
+import signal
 import socket
+import subprocess
 import time
+from pathlib import Path
 
 import pytest
 
@@ -13,6 +16,7 @@ from harness import records
 from harness.contents import open_session
 from harness.disks import Shim
 from harness.ports import free_port
+from harness.server import grevy_binary
 from harness.waiting import wait_until
 from harness.wire import Op, Wire, read_session
 from test_ensemble_scenes import log_from_now
@@ -174,6 +178,22 @@ def test_a_late_voter_takes_the_place_of_one_that_froze_while_it_got_the_data(ne
         ensemble.await_serving(late, leader)
 
 
+def test_a_quorum_does_not_wait_for_a_java_leader_that_froze_during_a_join(new_ensemble, tmp_path):
+    ensemble = new_ensemble("grevy", "grevy", "java", config=QUICK | {"initLimit": "30000"}).start_led_by(3)
+    ensemble.kill(1, 2)
+    ensemble.await_no_mode(3)
+    shim = Shim(tmp_path)
+    ensemble[1].environment = shim.environment
+    shim.delay(300)
+    promised = ensemble[1].data / "version-2" / "acceptedEpoch"
+    before = promised.read_text()
+    ensemble.spawn(1)
+    wait_until(lambda: promised.read_text() != before, "the learner promises the next epoch")
+    with frozen(ensemble[3]):
+        ensemble.spawn(2)
+        ensemble.await_serving(1, 2)
+
+
 def test_a_terminal_that_nobody_reads_does_not_keep_a_server_from_stopping(new_server):
     server = new_server(kind="grevy", config={"snapCount": "4", "preAllocSize": "64", "forceSync": "no"})
     reader, terminal = os.openpty()
@@ -187,6 +207,20 @@ def test_a_terminal_that_nobody_reads_does_not_keep_a_server_from_stopping(new_s
                 assert time.monotonic() < end, "the terminal does not fill up"
                 client.ok(Op.SET_DATA, records.set_data("/"))
         assert server.stop() == 0
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="a namespace for process ids needs root")
+def test_the_first_process_of_a_container_ends_by_sigterm_during_its_start(tmp_path):
+    config = tmp_path / "zoo.cfg"
+    os.mkfifo(config)
+    with subprocess.Popen(["unshare", "--pid", "--fork", "--kill-child", grevy_binary(), "server", config]) as outer:
+        try:
+            # The server stands still while it reads this file.
+            with config.open("w"):
+                os.kill(int(Path(f"/proc/{outer.pid}/task/{outer.pid}/children").read_text()), signal.SIGTERM)
+                assert outer.wait(10) == 128 + signal.SIGTERM
+        finally:
+            outer.kill()
 
 
 def test_an_observer_that_stood_still_keeps_its_follower(new_ensemble):

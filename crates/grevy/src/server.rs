@@ -12,12 +12,15 @@ use grevy_server::server::{Server, StartError};
 use grevy_server::storage::disk_watch;
 use grevy_server::storage::recovery::RecoverError;
 use grevy_storage::RecoveryError;
+use signal_hook::consts::{SIGINT, SIGTERM, SIGXFSZ};
+use signal_hook::flag::{register, register_conditional_shutdown};
 use std::fmt::Display;
 use std::io::IsTerminal;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::{error, info, warn};
@@ -83,6 +86,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
         return check::run(load(arguments));
     }
     let start = Instant::now();
+    let is_starting = end_by_signals_while_starting();
     outlive_size_limit();
     start_logging();
     memory::return_when_unused();
@@ -129,6 +133,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
     let durable = runtime.block_on(async {
         let mut terminate = signal(SignalKind::terminate())?;
         let mut interrupt = signal(SignalKind::interrupt())?;
+        is_starting.store(false, Ordering::SeqCst);
         greet(&server, &data_dir, start);
         supervisor.ready(server.parts(), tokio::runtime::Handle::current());
         server
@@ -156,11 +161,24 @@ pub fn run(arguments: &Arguments) -> ExitCode {
     }
 }
 
+/// Lets SIGTERM and Ctrl-C end the process until the returned flag is cleared. The system does that by default, but
+/// not for the first process of a container.
+fn end_by_signals_while_starting() -> Arc<AtomicBool> {
+    let is_starting = Arc::new(AtomicBool::new(true));
+    if std::process::id() == 1 {
+        for signal in [SIGTERM, SIGINT] {
+            // Without the handler, the server runs as well.
+            let _ = register_conditional_shutdown(signal, 128 + signal, is_starting.clone());
+        }
+    }
+    is_starting
+}
+
 /// Lets a write beyond the limit for the size of files (`ulimit -f`) fail like any other. By default, the system ends
 /// the process, also for a line of the log.
 fn outlive_size_limit() {
     // Without the handler, the server runs as well.
-    let _ = signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default());
+    let _ = register(SIGXFSZ, Arc::default());
 }
 
 /// Restarts the server in the same process, so that a supervisor notices nothing. Returns only if
