@@ -42,7 +42,7 @@ pub use sessions::Sessions;
 #[cfg(feature = "tls")]
 pub use tls::{Tls, TlsError};
 pub use transaction::{OpResult, ReadResult, Reads, Transaction};
-pub use transport::{Finding, Opening, Stream, Tcp, Transport};
+pub use transport::{Finding, Opening, Stream, Tcp, Transport, Turn};
 pub use watch::{Notice, OneshotWatch, Watch};
 
 pub use bytes::Bytes;

@@ -2,7 +2,7 @@
 
 use crate::address::HostPort;
 use crate::security::Security;
-use crate::transport::{Opening, Stream, random};
+use crate::transport::{Opening, Stream, Turn, random};
 use std::collections::HashMap;
 use std::io;
 use std::pin::Pin;
@@ -23,8 +23,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The current connection, if there is one.
 pub(crate) struct Link {
     security: Security,
-    /// Number of the last attempt with each server, counted from a random number.
-    attempts: HashMap<HostPort, usize>,
+    /// The last attempt with each server, counted from a random number.
+    turns: HashMap<HostPort, Turn>,
     phase: Phase,
     output: Vec<u8>,
     /// Number of bytes of the output that have been written.
@@ -49,7 +49,7 @@ impl Link {
     pub fn new(security: Security) -> Self {
         Self {
             security,
-            attempts: HashMap::new(),
+            turns: HashMap::new(),
             phase: Phase::Closed,
             output: Vec::new(),
             written: 0,
@@ -61,10 +61,9 @@ impl Link {
     pub fn open(&mut self, server: HostPort) {
         self.close();
         let security = self.security.clone();
-        let attempt = self.attempts.entry(server.clone()).or_insert_with(random);
-        *attempt += 1;
-        let attempt = *attempt;
-        let opening = async move { security.open_next(&server, attempt).await };
+        let last = self.turns.entry(server.clone());
+        let turn = last.or_insert_with(|| Turn::new(random())).advance();
+        let opening = async move { security.open_next(&server, turn).await };
         self.phase = Phase::Opening(Box::pin(opening));
     }
 

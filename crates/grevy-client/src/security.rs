@@ -1,7 +1,7 @@
 //! Connections to servers over any transport, with or without TLS.
 
 use crate::address::HostPort;
-use crate::transport::{Opening, Stream, Tcp, Transport};
+use crate::transport::{Opening, Stream, Tcp, Transport, Turn};
 use std::io;
 use std::sync::Arc;
 
@@ -39,16 +39,12 @@ impl Security {
     }
 
     /// As [`open`](Self::open), for another attempt with the same server.
-    pub async fn open_next(
-        &self,
-        server: &HostPort,
-        attempt: usize,
-    ) -> io::Result<Box<dyn Stream>> {
+    pub async fn open_next(&self, server: &HostPort, turn: Turn) -> io::Result<Box<dyn Stream>> {
         #[cfg(feature = "kerberos")]
         if let Some(kerberos) = &self.kerberos {
             kerberos.prepare(&server.host).await?;
         }
-        let stream = self.transport.open_next(server, attempt);
+        let stream = self.transport.open_in_turn(server, turn);
         self.secure(server, stream).await
     }
 

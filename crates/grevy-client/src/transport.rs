@@ -4,7 +4,9 @@ use crate::address::HostPort;
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -71,6 +73,12 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
         self.open(server)
     }
 
+    /// As [`open_next`](Self::open_next), with what earlier attempts have reached. Sessions call this. A transport that
+    /// passes its work on to [`Tcp`] should also pass this call on.
+    fn open_in_turn(&self, server: &HostPort, turn: Turn) -> Opening {
+        self.open_next(server, turn.attempt)
+    }
+
     /// Tells of the servers that the client may need later. The client calls this in its runtime, each time it has connected.
     fn expect(&self, servers: &[HostPort]) {
         let _ = servers;
@@ -85,9 +93,36 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
     }
 }
 
+/// A session's place among the addresses of one server's name. Clones share the address that was reached last.
+#[derive(Debug, Clone)]
+pub struct Turn {
+    attempt: usize,
+    reached: Arc<Mutex<Option<SocketAddr>>>,
+}
+
+impl Turn {
+    pub(crate) fn new(attempt: usize) -> Self {
+        Self {
+            attempt,
+            reached: Arc::default(),
+        }
+    }
+
+    /// Returns the turn for the next attempt.
+    pub(crate) fn advance(&mut self) -> Self {
+        self.attempt += 1;
+        self.clone()
+    }
+
+    /// Ignores poisoning: no panic can leave the address half changed.
+    fn reached(&self) -> MutexGuard<'_, Option<SocketAddr>> {
+        self.reached.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 /// TCP to the first address of the server's name that answers. The next address is tried after a
-/// moment, so that one that does not answer costs no more than that. The next connection begins with
-/// another address, because a server may accept connections and not answer requests.
+/// moment, so that one that does not answer costs no more than that. A session's next attempt begins behind
+/// the address that it reached last, because a server may accept connections and not answer requests.
 ///
 /// While the name servers give no answer, the addresses of the process's last lookup are used. For that, the names of all servers are
 /// looked up a second after the first connection.
@@ -104,11 +139,12 @@ impl Transport for Tcp {
     }
 
     fn open_next(&self, server: &HostPort, attempt: usize) -> Opening {
+        self.open_in_turn(server, Turn::new(attempt))
+    }
+
+    fn open_in_turn(&self, server: &HostPort, turn: Turn) -> Opening {
         let server = server.clone();
-        Box::pin(async move {
-            let stream: Box<dyn Stream> = Box::new(dial(&server, attempt).await?);
-            Ok(stream)
-        })
+        Box::pin(async move { dial(crate::names::look_up(&server).await?, turn).await })
     }
 }
 
@@ -118,14 +154,20 @@ pub(crate) fn random() -> usize {
     usize::try_from(RandomState::new().hash_one(0) >> 33).unwrap_or_default()
 }
 
-/// Resolves a name, and connects to the first of its addresses that answers.
-async fn dial(server: &HostPort, attempt: usize) -> io::Result<TcpStream> {
-    let attempts = in_turn(crate::names::look_up(server).await?, attempt)
-        .into_iter()
-        .map(|address| -> Attempt<TcpStream> { Box::pin(TcpStream::connect(address)) });
-    let stream = first(attempts).await?;
+/// Connects to the first of the addresses that answers.
+async fn dial(addresses: Vec<SocketAddr>, turn: Turn) -> io::Result<Box<dyn Stream>> {
+    // Counting attempts is not enough: all dead addresses before a frozen server lead to that server.
+    let start = match turn.reached().take() {
+        Some(last) => addresses.iter().filter(|it| **it <= last).count(),
+        None => turn.attempt,
+    };
+    let connect = |address| -> Attempt<_> {
+        Box::pin(async move { Ok((address, TcpStream::connect(address).await?)) })
+    };
+    let (address, stream) = first(in_turn(addresses, start).into_iter().map(connect)).await?;
+    *turn.reached() = Some(address);
     stream.set_nodelay(true)?;
-    Ok(stream)
+    Ok(Box::new(stream))
 }
 
 /// Returns the addresses in the order for this attempt: each attempt begins one further. Name servers
@@ -196,5 +238,24 @@ mod tests {
         let attempts: [Attempt<u32>; 1] = [Box::pin(ready(Err(refused())))];
         let error = first(attempts.into_iter()).await.expect_err("none answers");
         assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
+    }
+
+    #[tokio::test]
+    async fn dead_addresses_do_not_lead_back_to_the_server_reached_last() {
+        let mut sockets = [(); 4].map(|()| {
+            let socket = tokio::net::TcpSocket::new_v4().unwrap();
+            socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+            (socket.local_addr().unwrap(), socket)
+        });
+        sockets.sort_by_key(|(address, _)| *address);
+        let addresses: Vec<_> = sockets.iter().map(|(address, _)| *address).collect();
+        let [_dead, _also_dead, third, fourth] = sockets;
+        let [third, fourth] = [third, fourth].map(|(_, socket)| socket.listen(8).unwrap());
+        let mut turn = Turn::new(3);
+        for expected in [&third, &fourth, &third, &fourth] {
+            let _stream = dial(addresses.clone(), turn.advance()).await.unwrap();
+            let accepted = timeout(Duration::from_secs(10), expected.accept()).await;
+            assert!(accepted.is_ok(), "{expected:?} was not reached");
+        }
     }
 }
