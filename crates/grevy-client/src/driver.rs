@@ -190,6 +190,10 @@ impl Driver {
         let mut batch = Vec::new();
         let mut has_handles = true;
         let mut was_link = false;
+        if self.service.is_none() {
+            // Slow lookups would otherwise outlast one attempt after another.
+            self.security.transport.expect(self.session.servers());
+        }
         loop {
             self.act();
             if !has_handles && self.status.borrow().state.is_over() {

@@ -12,13 +12,13 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 /// Time that a lookup has before earlier addresses are used. The system waits five seconds for each name server that is down.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// Time for a lookup while an earlier one has had no answer. An attempt to connect may have only half a second.
+/// Time for a lookup while an earlier one has had no answer, or the name's last answer was late. An attempt to connect may have only half a second.
 const SHORT_PATIENCE: Duration = Duration::from_millis(200);
 /// Time before names are looked up ahead. A program that ends at once must not wait for these lookups.
 const LATER: Duration = Duration::from_secs(1);
@@ -30,8 +30,16 @@ const MOST: usize = 1024;
 /// A host and a port.
 type Name = (String, u16);
 
+/// The result of a successful lookup.
+#[derive(Clone)]
+struct Known {
+    addresses: Vec<SocketAddr>,
+    /// Whether the lookup took [`PATIENCE`] or longer, so that waiting for the next one is probably in vain.
+    was_late: bool,
+}
+
 /// The result of each name's last successful lookup.
-static KNOWN: Mutex<BTreeMap<Name, Vec<SocketAddr>>> = Mutex::new(BTreeMap::new());
+static KNOWN: Mutex<BTreeMap<Name, Known>> = Mutex::new(BTreeMap::new());
 /// Whether a lookup has begun since the name servers last answered.
 static IS_UNANSWERED: AtomicBool = AtomicBool::new(false);
 
@@ -82,15 +90,17 @@ where
 
 /// Looks up those of the `servers` in the background whose addresses are not known yet.
 pub(crate) fn look_up_ahead(servers: &[HostPort]) {
-    let is_new = |it: &&HostPort| {
+    let is_new = |it: &HostPort| {
         it.host.parse::<IpAddr>().is_err() && !known().contains_key(&(it.host.clone(), it.port))
     };
-    for server in servers.iter().filter(is_new) {
+    for server in servers.iter().filter(|it| is_new(it)) {
         let server = server.clone();
         tokio::spawn(async move {
             tokio::time::sleep(LATER).await;
-            // An attempt to connect reports a bad name.
-            drop(look_up(&server).await);
+            if is_new(&server) {
+                // An attempt to connect reports a bad name.
+                drop(look_up(&server).await);
+            }
         });
     }
 }
@@ -102,15 +112,17 @@ async fn or_known(
     are_others_found: impl Future<Output = bool>,
 ) -> io::Result<Vec<SocketAddr>> {
     let earlier = known().get(&name).cloned();
-    let patience = match IS_UNANSWERED.swap(true, Ordering::Relaxed) {
+    let was_late = earlier.as_ref().is_some_and(|it| it.was_late);
+    let patience = match IS_UNANSWERED.swap(true, Ordering::Relaxed) || was_late {
         true => SHORT_PATIENCE,
         false => PATIENCE,
     };
     // A late answer serves the next attempt.
     let looked_up = name.clone();
     let running = tokio::spawn(async move {
+        let begun = Instant::now();
         let found = lookup.await;
-        note(looked_up, &found);
+        note(looked_up, &found, begun.elapsed());
         found
     });
     let found = async { running.await.map_err(io::Error::other)? };
@@ -123,7 +135,7 @@ async fn or_known(
             known().remove(&name);
             failure
         }
-        _ => Ok(earlier),
+        _ => Ok(earlier.addresses),
     }
 }
 
@@ -131,7 +143,7 @@ fn is_outage(found: &io::Result<Vec<SocketAddr>>) -> bool {
     matches!(found, Err(error) if is_outage_of_name_servers(&error.to_string()))
 }
 
-fn note(name: Name, found: &io::Result<Vec<SocketAddr>>) {
+fn note(name: Name, found: &io::Result<Vec<SocketAddr>>, took: Duration) {
     if is_outage(found) {
         return;
     }
@@ -142,12 +154,19 @@ fn note(name: Name, found: &io::Result<Vec<SocketAddr>>) {
         if known.len() >= MOST {
             known.pop_first();
         }
-        known.insert(name, addresses.clone());
+        let (addresses, was_late) = (addresses.clone(), took >= PATIENCE);
+        known.insert(
+            name,
+            Known {
+                addresses,
+                was_late,
+            },
+        );
     }
 }
 
 /// Ignores poisoning: no panic can leave the map half changed.
-fn known() -> MutexGuard<'static, BTreeMap<Name, Vec<SocketAddr>>> {
+fn known() -> MutexGuard<'static, BTreeMap<Name, Known>> {
     KNOWN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -227,5 +246,22 @@ mod tests {
             or_known(name(), pending(), ready(true)).await.unwrap(),
             at(8)
         );
+    }
+
+    #[tokio::test]
+    async fn a_name_whose_last_answer_was_late_is_not_awaited_long() {
+        let name = || ("late".to_owned(), 1);
+        let late = async {
+            tokio::time::sleep(PATIENCE).await;
+            Ok(at(7))
+        };
+        or_known(name(), late, ready(true)).await.unwrap();
+        tokio::select! {
+            biased;
+            found = or_known(name(), pending(), ready(true)) => assert_eq!(found.unwrap(), at(7)),
+            () = async { tokio::time::sleep(PATIENCE / 2).await } => panic!("the lookup is awaited"),
+        }
+        // A quick answer still finds a server that has moved.
+        assert_eq!(after("late", Ok(8)).await, Some(at(8)));
     }
 }

@@ -79,7 +79,7 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
         self.open_next(server, turn.attempt)
     }
 
-    /// Tells of the servers that the client may need later. The client calls this in its runtime, each time it has connected.
+    /// Tells of the servers that the client may need later. The client calls this in its runtime, at its start and each time it has connected.
     fn expect(&self, servers: &[HostPort]) {
         let _ = servers;
     }
@@ -125,7 +125,7 @@ impl Turn {
 /// the address that it reached last, because a server may accept connections and not answer requests.
 ///
 /// While the name servers give no answer, the addresses of the process's last lookup are used. For that, the names of all servers are
-/// looked up a second after the first connection.
+/// looked up a second after the client's start.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Tcp;
 

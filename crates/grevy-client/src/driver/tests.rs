@@ -106,3 +106,26 @@ async fn a_timeout_that_is_due_comes_before_waiting_commands() {
     let wake = driver.wait(&mut Vec::new(), true).await;
     assert!(matches!(wake, Wake::Timeout));
 }
+
+/// Opens no connection, and reports the servers that it is told to expect.
+#[derive(Debug)]
+struct Expecting(tokio::sync::mpsc::UnboundedSender<usize>);
+
+impl Transport for Expecting {
+    fn open(&self, _: &HostPort) -> Opening {
+        Box::pin(std::future::pending())
+    }
+
+    fn expect(&self, servers: &[HostPort]) {
+        self.0.send(servers.len()).expect("the test listens");
+    }
+}
+
+#[tokio::test]
+async fn all_servers_are_expected_before_the_first_connection() {
+    let (sender, mut counts) = tokio::sync::mpsc::unbounded_channel();
+    let connector = Connector::new("a:2181,b:2181,c:2181").expect("a connection string");
+    let _client = connector.transport(Expecting(sender)).start();
+    let count = tokio::time::timeout(Duration::from_secs(10), counts.recv()).await;
+    assert_eq!(count, Ok(Some(3)));
+}
