@@ -18,12 +18,52 @@ impl WatcherId {
     pub const LISTENER: Self = Self(u64::MAX);
 }
 
+/// The watchers of one kind and path, in the order of their registration.
+#[derive(Debug, Default)]
+struct Watchers {
+    /// Each watcher with the number of its registration. A removed one leaves a gap, so that the others need not move.
+    slots: Vec<(u64, Option<WatcherId>)>,
+    gaps: usize,
+}
+
+impl Watchers {
+    fn iter(&self) -> impl Iterator<Item = WatcherId> + '_ {
+        self.slots.iter().filter_map(|(_, watcher)| *watcher)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.slots.len() == self.gaps
+    }
+
+    /// Returns the number of the listener's registration.
+    fn listener(&self) -> Option<u64> {
+        let mut slots = self.slots.iter();
+        let found = slots.find(|(_, watcher)| *watcher == Some(WatcherId::LISTENER));
+        found.map(|(number, _)| *number)
+    }
+
+    /// Removes the watcher with this number of registration. Closes the gaps once they fill half of the slots.
+    fn remove(&mut self, number: u64) {
+        if let Ok(at) = self.slots.binary_search_by_key(&number, |slot| slot.0) {
+            self.slots[at].1 = None;
+            self.gaps += 1;
+        }
+        if 2 * self.gaps > self.slots.len() {
+            self.slots.retain(|(_, watcher)| watcher.is_some());
+            self.gaps = 0;
+        }
+    }
+}
+
 /// Watchers by kind and path.
 #[derive(Debug, Default)]
 pub struct Watches {
     /// One table for each [`WatchKind`], sorted so that the same history yields the same requests.
-    tables: [BTreeMap<String, Vec<WatcherId>>; 5],
-    places: HashMap<WatcherId, (WatchKind, String)>,
+    tables: [BTreeMap<String, Watchers>; 5],
+    /// Each watcher's kind, path and number of registration.
+    places: HashMap<WatcherId, (WatchKind, String, u64)>,
+    /// Number of the last registration.
+    registered: u64,
     /// Watchers of persistent watches that must miss no event.
     gapless: HashSet<WatcherId>,
 }
@@ -37,13 +77,19 @@ impl Watches {
         };
         let watchers = self.tables[kind as usize]
             .entry(path.to_owned())
-            .or_default();
+            .or_insert_with(|| Watchers {
+                // Most paths have one watcher.
+                slots: Vec::with_capacity(1),
+                gaps: 0,
+            });
+        self.registered += 1;
         if watcher != WatcherId::LISTENER {
-            watchers.push(watcher);
-            self.places.insert(watcher, (kind, path.to_owned()));
-        } else if !watchers.contains(&watcher) {
-            watchers.push(watcher);
+            self.places
+                .insert(watcher, (kind, path.to_owned(), self.registered));
+        } else if watchers.listener().is_some() {
+            return true;
         }
+        watchers.slots.push((self.registered, Some(watcher)));
         true
     }
 
@@ -55,9 +101,8 @@ impl Watches {
             let Some(watchers) = table.get_mut(path).filter(|_| which.includes(kind)) else {
                 continue;
             };
-            let before = watchers.len();
-            watchers.retain(|watcher| *watcher != WatcherId::LISTENER);
-            if watchers.len() < before {
+            if let Some(number) = watchers.listener() {
+                watchers.remove(number);
                 forgotten.push(kind);
             }
             if watchers.is_empty() {
@@ -88,7 +133,7 @@ impl Watches {
         kinds.into_iter().flat_map(|kind| {
             let watched = self.tables[kind as usize].iter();
             let watched = watched
-                .filter(|(_, watchers)| watchers.iter().any(|watcher| self.is_gapless(*watcher)));
+                .filter(|(_, watchers)| watchers.iter().any(|watcher| self.is_gapless(watcher)));
             watched.map(move |(path, _)| (kind, path.as_str()))
         })
     }
@@ -112,7 +157,7 @@ impl Watches {
     fn staying(&self, event: EventType, path: &str) -> Vec<WatcherId> {
         let watchers = |kind: WatchKind, path: &str| {
             let watchers = self.tables[kind as usize].get(path);
-            watchers.into_iter().flatten().copied()
+            watchers.into_iter().flat_map(Watchers::iter)
         };
         let mut staying: Vec<_> = watchers(WatchKind::Persistent, path).collect();
         if event != EventType::NodeChildrenChanged {
@@ -127,7 +172,8 @@ impl Watches {
     pub fn fire(&mut self, event: EventType, path: &str) -> Vec<(WatcherId, bool)> {
         let mut fired = Vec::new();
         for kind in WatchKind::used_up_by(event) {
-            for watcher in self.tables[*kind as usize].remove(path).unwrap_or_default() {
+            let watchers = self.tables[*kind as usize].remove(path).unwrap_or_default();
+            for watcher in watchers.iter() {
                 self.places.remove(&watcher);
                 fired.push((watcher, true));
             }
@@ -140,10 +186,10 @@ impl Watches {
     /// Removes a watcher. If it was the last of its kind there, returns what it watched.
     pub fn remove(&mut self, watcher: WatcherId) -> Option<(WatchKind, String)> {
         self.gapless.remove(&watcher);
-        let (kind, path) = self.places.remove(&watcher)?;
+        let (kind, path, number) = self.places.remove(&watcher)?;
         let table = &mut self.tables[kind as usize];
         let watchers = table.get_mut(&path)?;
-        watchers.retain(|other| *other != watcher);
+        watchers.remove(number);
         if !watchers.is_empty() {
             return None;
         }
@@ -158,7 +204,8 @@ impl Watches {
             .into_iter()
             .filter(|kind| which.includes(*kind))
         {
-            removed.extend(self.tables[kind as usize].remove(path).unwrap_or_default());
+            let watchers = self.tables[kind as usize].remove(path).unwrap_or_default();
+            removed.extend(watchers.iter());
         }
         for watcher in &removed {
             self.places.remove(watcher);
@@ -172,11 +219,8 @@ impl Watches {
         let tables = std::mem::take(&mut self.tables);
         self.places.clear();
         self.gapless.clear();
-        tables
-            .into_iter()
-            .flat_map(BTreeMap::into_values)
-            .flatten()
-            .collect()
+        let all = tables.iter().flat_map(BTreeMap::values);
+        all.flat_map(Watchers::iter).collect()
     }
 
     /// Whether exactly this path has a watcher of a kind that `which` includes.
@@ -189,7 +233,7 @@ impl Watches {
     pub fn persistent(&self) -> impl Iterator<Item = WatcherId> + '_ {
         let kinds = [WatchKind::Persistent, WatchKind::PersistentRecursive];
         let tables = kinds.into_iter().map(|kind| &self.tables[kind as usize]);
-        let all = tables.flat_map(BTreeMap::values).flatten().copied();
+        let all = tables.flat_map(BTreeMap::values).flat_map(Watchers::iter);
         all.filter(|watcher| !self.is_gapless(*watcher))
     }
 
@@ -201,7 +245,7 @@ impl Watches {
         let watches = kinds.flat_map(|kind| {
             let watched = self.tables[kind as usize].iter();
             let watched = watched
-                .filter(|(_, watchers)| watchers.iter().any(|watcher| !self.is_gapless(*watcher)));
+                .filter(|(_, watchers)| watchers.iter().any(|watcher| !self.is_gapless(watcher)));
             watched.map(move |(path, _)| (kind, path.as_str()))
         });
         watch::set_again(watches, last_zxid)

@@ -59,3 +59,20 @@ fn many_watches_are_dropped_quickly_among_many_requests() {
         ));
     });
 }
+
+#[test]
+fn many_watchers_of_one_path_are_dropped_quickly_and_the_others_keep_their_order() {
+    let mut watches = crate::machine::watches::Watches::default();
+    let all = (0..3 * u64::from(MANY)).rev().map(WatcherId);
+    for watcher in all.clone() {
+        watches.register(watcher, WatchKind::Data, "/a", 0);
+    }
+    for_each_quickly(|number| {
+        let watcher = u64::from(3 * number);
+        assert_eq!(watches.remove(WatcherId(watcher)), None);
+        assert_eq!(watches.remove(WatcherId(watcher + 1)), None);
+    });
+    let fired = watches.fire(EventType::NodeDeleted, "/a").into_iter();
+    let left = all.filter(|watcher| watcher.0 % 3 == 2);
+    assert!(fired.map(|(watcher, _)| watcher).eq(left));
+}
