@@ -7,7 +7,7 @@
 //!
 //! **Session loss.** The choice is among the instances that were known last.
 //!
-//! **Cost.** That of a [`ServiceView`](crate::ServiceView); choosing asks no server.
+//! **Cost.** That of [`Live::instances`]. A choice looks at each instance, copies one, and asks no server.
 
 use crate::discovery::Instance;
 use crate::live::Live;
@@ -66,10 +66,11 @@ impl Instances {
 
     /// Returns each instance in turn; `None` if no instance is healthy.
     pub fn pick(&self) -> Option<Instance> {
-        let mut well = self.well();
+        let all = self.all.get();
+        let well = self.well(&all);
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         let index = turn.checked_rem(well.len())?;
-        Some(well.swap_remove(index))
+        well.get(index).copied().cloned()
     }
 
     /// Returns the same instance for the same key, in all processes, as long as it is there. Use
@@ -91,8 +92,10 @@ impl Instances {
     /// # });
     /// ```
     pub fn pick_for(&self, key: &str) -> Option<Instance> {
-        let well = self.well().into_iter();
+        let all = self.all.get();
+        let well = self.well(&all).into_iter();
         well.max_by_key(|instance| weight(key, &instance.id))
+            .cloned()
     }
 
     /// Avoids an instance for a while, as long as there are others.
@@ -109,15 +112,14 @@ impl Instances {
         &self.all
     }
 
-    fn well(&self) -> Vec<Instance> {
-        let all = self.all.get();
+    fn well<'a>(&self, all: &'a [Instance]) -> Vec<&'a Instance> {
         let avoided = self.avoided.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
         let answers = |instance: &&Instance| avoided.get(&instance.id).is_none_or(|at| *at <= now);
         let well = all.iter().filter(|instance| instance.is_enabled);
-        let answering: Vec<_> = well.clone().filter(answers).cloned().collect();
+        let answering: Vec<_> = well.clone().filter(answers).collect();
         match answering.is_empty() {
-            true => well.cloned().collect(),
+            true => well.collect(),
             false => answering,
         }
     }
