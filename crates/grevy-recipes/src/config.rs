@@ -2,7 +2,8 @@
 //! usual pattern over Curator's caches and kazoo's watches.
 //!
 //! 1. Keep a [`TreeCache`] of the subtree.
-//! 2. Whenever the cache has settled after a change, read it as a value.
+//! 2. Whenever the cache has settled after a change, read it as a value. Nothing is published while
+//!    the subtree keeps changing, however long that takes.
 //! 3. If that succeeds, the value is the present one. Otherwise the last good value stays, and the
 //!    reason is kept.
 //!

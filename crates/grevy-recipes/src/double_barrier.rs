@@ -27,8 +27,9 @@
 //! gets an error. If all members that are in are lost, `ready` stays: the barrier is open to the
 //! next ones, until one of them leaves.
 //!
-//! **Cost.** For n members: 2n + 1 writes, 2n reads, and up to n lists of n names. Entering wakes
-//! everybody at once, and leaving wakes everybody twice.
+//! **Cost.** For n members: 2n + 1 writes, a few reads for each member, and about 4n lists of up to n names.
+//! The first member lists again whenever the last one that is left goes. Entering wakes everybody at once,
+//! and leaving wakes everybody twice.
 
 use crate::hold::Hold;
 use crate::parents::{child, name};

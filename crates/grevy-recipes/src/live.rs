@@ -9,7 +9,7 @@
 //! older than the one before.
 //!
 //! **Cost.** That of the cache: a [`NodeCache`], a [`TreeCache`], a [`LeaderObserver`] or a
-//! [`ServiceView`].
+//! [`ServiceView`]. [`Live::tree`] and [`Live::instances`] also make copies, as their descriptions tell.
 
 use crate::discovery::{Discovery, Instance, ServiceView};
 use crate::leader_observer::{Leader, LeaderObserver};
@@ -82,6 +82,9 @@ impl Live<BTreeMap<String, Arc<NodeData>>> {
     /// rest, a new value appears as soon as the reads under way have ended. Each of its znodes is at
     /// least as new as before, but the value may show only a part of the latest transactions.
     ///
+    /// A new value copies all paths if a reader still holds the last value. The data of unchanged znodes is
+    /// shared. With a large tree, drop each value before you wait for the next.
+    ///
     /// # Errors
     ///
     /// As those of [`node`](Live::node); `Unimplemented` from servers before 3.6.
@@ -134,7 +137,7 @@ impl Live<Option<Leader>> {
 
 impl Live<Vec<Instance>> {
     /// Follows the instances of a service below a base path, as a [`ServiceView`] does. To choose
-    /// one of them, see [`Instances`](crate::Instances).
+    /// one of them, see [`Instances`](crate::Instances). Each new value is a copy of all instances.
     ///
     /// # Errors
     ///
