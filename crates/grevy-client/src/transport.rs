@@ -129,6 +129,36 @@ impl Turn {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Tcp;
 
+impl Tcp {
+    /// Returns the addresses of a server, as a connection finds them. Needs a tokio runtime.
+    ///
+    /// # Errors
+    ///
+    /// If the name is unknown, or the name servers fail and no earlier addresses are known.
+    pub async fn look_up(server: &HostPort) -> io::Result<Vec<SocketAddr>> {
+        crate::names::look_up(server).await
+    }
+
+    /// Returns a transport to the first of these addresses that answers. It looks up no name; TLS still checks the server's name.
+    pub fn at(addresses: Vec<SocketAddr>) -> impl Transport {
+        At(addresses)
+    }
+}
+
+/// TCP to addresses that are known already.
+#[derive(Debug)]
+struct At(Vec<SocketAddr>);
+
+impl Transport for At {
+    fn open(&self, server: &HostPort) -> Opening {
+        self.open_in_turn(server, Turn::new(random()))
+    }
+
+    fn open_in_turn(&self, _: &HostPort, turn: Turn) -> Opening {
+        Box::pin(dial(self.0.clone(), turn))
+    }
+}
+
 impl Transport for Tcp {
     fn expect(&self, servers: &[HostPort]) {
         crate::names::look_up_ahead(servers);
