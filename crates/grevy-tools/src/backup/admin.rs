@@ -7,10 +7,15 @@ use crate::files::filter;
 use crate::znodes::connection::{COMMON, Target, no_server};
 use clap::Args;
 use grevy_cli::address::ConnectString;
+use grevy_client::Tcp;
+use grevy_client::blocking::Thread;
 use grevy_proto::{HostPort, Zxid};
 use serde_json::{Map, Value};
+use std::net::SocketAddr;
+use std::sync::LazyLock;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
+use tokio::time::timeout;
 
 /// Time for followers to get what the leader had committed when a backup began.
 const CATCHING_UP: Duration = Duration::from_secs(2);
@@ -49,16 +54,24 @@ pub enum Role {
 }
 
 impl Admin {
-    /// Returns all admin servers.
+    /// Returns all admin servers. A name in `--admin` stands for one at each of its addresses.
     pub fn servers(&self) -> Result<Vec<AdminServer>, Failure> {
         let session = &self.target.session;
         let identity = session.identities()?.into_iter().next();
         let tls = session.tls()?;
         let patience = session.patience();
-        let addresses = self.addresses()?.into_iter();
-        let servers = addresses
-            .map(|address| AdminServer::new(address, tls.clone(), identity.clone(), patience));
-        servers.collect()
+        let new = |name: &HostPort| {
+            AdminServer::new(name.clone(), tls.clone(), identity.clone(), patience)
+        };
+        let names = self.addresses()?;
+        if self.admin.is_none() {
+            return names.iter().map(new).collect();
+        }
+        let mut servers = Vec::new();
+        for (name, found) in names.iter().zip(look_up(&names, patience)?) {
+            servers.extend(at_each(found, || new(name))?);
+        }
+        Ok(servers)
     }
 
     /// Returns the admin servers in `--admin`, if it is given.
@@ -143,6 +156,46 @@ impl Admin {
     }
 }
 
+/// Looks up all names at the same time. A name that is not found in time has no addresses.
+fn look_up(names: &[HostPort], patience: Duration) -> Result<Vec<Vec<SocketAddr>>, Failure> {
+    // The thread outlives the call, so that a late answer serves the next backup.
+    static THREAD: LazyLock<std::io::Result<Thread>> = LazyLock::new(Thread::start);
+    let thread = THREAD.as_ref().map_err(no_thread)?;
+    let look_up = |HostPort { host, port }| {
+        let name = grevy_client::HostPort {
+            host: host.into(),
+            port,
+        };
+        tokio::spawn(async move { timeout(patience, Tcp::look_up(&name)).await? })
+    };
+    Ok(thread.wait(async {
+        let lookups: Vec<_> = names.iter().cloned().map(look_up).collect();
+        let mut found = Vec::new();
+        for lookup in lookups {
+            found.push(lookup.await.ok().and_then(Result::ok).unwrap_or_default());
+        }
+        found
+    }))
+}
+
+/// Returns a `new` server for each address of a name. Without addresses, one server remains, whose requests tell what is wrong.
+fn at_each(
+    mut found: Vec<SocketAddr>,
+    new: impl Fn() -> Result<AdminServer, Failure>,
+) -> Result<Vec<AdminServer>, Failure> {
+    if found.is_empty() {
+        return Ok(vec![new()?]);
+    }
+    found.sort_unstable();
+    found.dedup();
+    let at = |address: &SocketAddr| Ok(new()?.at(*address, found.len() > 1));
+    found.iter().map(at).collect()
+}
+
+fn no_thread(error: &std::io::Error) -> Failure {
+    Failure::usage(format!("cannot start a thread: {error}"))
+}
+
 /// A server, and its answer about its part.
 type Asked = (AdminServer, Result<Role, Failure>);
 
@@ -157,7 +210,7 @@ fn ask_together(servers: Vec<AdminServer>) -> Result<Receiver<Asked>, Failure> {
             let _ = answered.send((server, role));
         };
         let started = std::thread::Builder::new().spawn(ask);
-        started.map_err(|error| Failure::usage(format!("cannot start a thread: {error}")))?;
+        started.map_err(|error| no_thread(&error))?;
     }
     Ok(answers)
 }
@@ -249,6 +302,8 @@ pub fn refusal(server: &AdminServer, status: u16, facts: &Map<String, Value>) ->
 mod tests {
     use super::*;
     use serde_json::json;
+    use std::io::{BufRead, BufReader, Write};
+    use std::net::TcpListener;
 
     #[test]
     fn a_read_only_server_is_asked_only_if_no_other_answers() {
@@ -260,5 +315,30 @@ mod tests {
         assert_eq!(by_rank(all.to_vec()), ["following", "leading"]);
         let alone = vec![(Rank::Silent, "down"), ranked("looking")];
         assert_eq!(by_rank(alone), ["looking", "down"]);
+    }
+
+    #[test]
+    fn a_name_stands_for_a_server_at_each_address_and_stays_in_the_requests() {
+        let [named, one, other] = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let name: HostPort = named.local_addr().unwrap().to_string().parse().unwrap();
+        let mut found = [one, other].map(|listener| {
+            let address = listener.local_addr().unwrap();
+            std::thread::spawn(move || {
+                let (client, _) = listener.accept().unwrap();
+                let lines = BufReader::new(&client).lines().map(Result::unwrap);
+                let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+                let facts = json!({ "port": address.port(), "host": head[1] });
+                write!(&client, "HTTP/1.1 200 OK\r\n\r\n{facts}").unwrap();
+            });
+            address
+        });
+        found.sort_unstable();
+        let new = || AdminServer::new(name.clone(), None, None, Duration::from_secs(10));
+        let servers = at_each(found.to_vec(), new).unwrap();
+        assert_eq!(servers.len(), 2);
+        for (server, address) in servers.iter().zip(found) {
+            let expected = json!({ "port": address.port(), "host": format!("Host: {name}") });
+            assert_eq!(Value::Object(server.facts("ensemble").unwrap().1), expected);
+        }
     }
 }

@@ -6,6 +6,7 @@ use grevy_client::Tls;
 use grevy_proto::HostPort;
 use serde_json::{Map, Value};
 use std::io::{self, Read, Write};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -21,8 +22,10 @@ pub const UNREACHED: &str = "cannot connect to the admin server";
 
 /// A way to talk to one admin server.
 pub struct AdminServer {
-    /// The server.
-    pub address: HostPort,
+    /// The server, as messages name it.
+    pub address: String,
+    /// The header `Host`.
+    host: String,
     http: HttpServer,
     /// Time limit for small answers.
     patience: Duration,
@@ -42,7 +45,8 @@ impl AdminServer {
     ) -> Result<Self, Failure> {
         Ok(Self {
             http: HttpServer::new(&address.to_string(), tls, patience)?,
-            address,
+            address: address.to_string(),
+            host: address.to_string(),
             patience,
             // Without an identity, the address must do.
             identity: match identity {
@@ -51,6 +55,15 @@ impl AdminServer {
             },
             answers: AtomicBool::new(false),
         })
+    }
+
+    /// Sends all requests to one address. TLS and the header `Host` keep the name. Messages tell the address if the name `has_others`.
+    pub fn at(mut self, address: SocketAddr, has_others: bool) -> Self {
+        self.http = self.http.at(address);
+        if has_others {
+            self.address = format!("{} ({})", self.host, address.ip());
+        }
+        self
     }
 
     /// Whether the server has answered, and was not given up since.
@@ -113,7 +126,7 @@ impl AdminServer {
         let request = Request {
             method,
             target: &format!("/commands/{command}"),
-            host: &self.address.to_string(),
+            host: &self.host,
             headers: &headers,
             body,
             len,

@@ -2,9 +2,10 @@
 
 use crate::exit::Failure;
 use grevy_client::blocking::Thread;
-use grevy_client::{Connector, Stream, Tls};
+use grevy_client::{Connector, Stream, Tcp, Tls};
 use std::fmt;
 use std::io::{self, Read, Write};
+use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::time::{sleep, timeout};
@@ -169,6 +170,12 @@ impl HttpServer {
             thread: thread
                 .map_err(|error| Failure::usage(format!("cannot start a thread: {error}")))?,
         })
+    }
+
+    /// Sends all requests to this one of the server's addresses.
+    pub fn at(mut self, address: SocketAddr) -> Self {
+        self.connector = self.connector.transport(Tcp::at(vec![address]));
+        self
     }
 
     /// Sends a request, and writes the answer's body into `into`. `limit`: longest time without any
