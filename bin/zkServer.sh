@@ -145,7 +145,7 @@ is_this_server() {
 }
 
 start() {
-  local pid
+  local pid waited=0
   echo -n "Starting zookeeper ... "
   if pid="$(pid_in_file)" && is_this_server "$pid"; then
     echo "already running as process $pid."
@@ -158,9 +158,12 @@ start() {
   nohup env "$(server_mark)" "$GREVY" server "$ZOOCFG" "${SERVER_ARGS[@]}" \
     > "$_ZOO_DAEMON_OUT" 2>&1 < /dev/null &
   pid=$!
-  # A wrong configuration or a port in use ends the server within this second.
-  for _ in 1 2 3 4 5 6 7 8 9 10; do
+  # A wrong configuration or a client port in use ends the server within a second. The ports for
+  # other servers are tried for two seconds, or as long as electionPortBindRetry says.
+  while [ "$waited" -lt 10 ] \
+    || { [ "$waited" -lt 50 ] && grep -q 'cannot listen on .* yet' "$_ZOO_DAEMON_OUT"; }; do
     sleep 0.1
+    waited=$((waited + 1))
     if ! running "$pid"; then
       echo "FAILED TO START"
       tail -n 20 "$_ZOO_DAEMON_OUT" >&2

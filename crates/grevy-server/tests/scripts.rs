@@ -466,3 +466,16 @@ fn data_directories_are_prepared() {
         assert_eq!(run(wrong).status.code(), Some(1), "{wrong:?}");
     }
 }
+
+#[test]
+fn a_server_that_gives_up_its_port_after_two_seconds_has_not_started() {
+    let installation = Installation::new("gives-up", "dataDir=DIR/data\nclientPort=1\n");
+    installation.set_program(
+        "#!/bin/sh\n\
+         echo 'WARN cannot listen on zk1:3888 for other servers yet: Address already in use'\n\
+         sleep 2\n",
+    );
+    let output = installation.run("zkServer.sh", &["start"], &[]);
+    assert_eq!(stdout(&output), "Starting zookeeper ... FAILED TO START\n");
+    assert_eq!(output.status.code(), Some(1));
+}
