@@ -11,6 +11,7 @@ use grevy_client::Tcp;
 use grevy_client::blocking::Thread;
 use grevy_proto::{HostPort, Zxid};
 use serde_json::{Map, Value};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::LazyLock;
 use std::sync::mpsc::{Receiver, channel};
@@ -19,6 +20,8 @@ use tokio::time::timeout;
 
 /// Time for followers to get what the leader had committed when a backup began.
 const CATCHING_UP: Duration = Duration::from_secs(2);
+/// Time that further servers have to answer once the leader is certain.
+const GRACE: Duration = Duration::from_millis(500);
 /// Most searches for a leader while a server is silent. The others replace a frozen leader after `syncLimit`.
 const ROUNDS: usize = 3;
 
@@ -106,12 +109,15 @@ impl Admin {
     /// Returns the admin servers, those first that have least to do: followers, unless these lag. Leaves out servers in read-only
     /// mode while another one answers, because their data may be old.
     pub fn quietest(&self) -> Result<Vec<AdminServer>, Failure> {
-        let ask = |server: AdminServer| {
-            let facts = server.facts("ensemble").ok().map(|(_, facts)| facts);
+        let servers = self.servers()?;
+        let answers = collect(&ask_together(&servers)?, servers.len());
+        let rank = |(mut server, answer): (AdminServer, Option<Answer>)| {
+            server.is_late = answer.is_none();
+            let facts = answer.and_then(Result::ok);
             let rank = facts.as_ref().map_or(Rank::Silent, Rank::of);
             (rank, facts.as_ref().and_then(committed), server)
         };
-        let all: Vec<_> = self.servers()?.into_iter().map(ask).collect();
+        let all: Vec<_> = servers.into_iter().zip(answers).map(rank).collect();
         let leaders = all.iter().filter(|(rank, ..)| *rank == Rank::Busy);
         let needed = leaders.filter_map(|(_, zxid, _)| *zxid).max();
         let end = Instant::now() + CATCHING_UP;
@@ -130,10 +136,12 @@ impl Admin {
         for _ in 0..ROUNDS {
             let (start, mut has_follower) = (Instant::now(), false);
             why.clear();
-            for (server, role) in ask_together(self.servers()?)? {
+            let servers = self.servers()?;
+            for (at, answer) in ask_together(&servers)? {
+                let (server, role) = (&servers[at], answer.map(|facts| role_in(&facts)));
                 has_follower |= matches!(role, Ok(Role::Other));
                 why.push(match role {
-                    Ok(Role::Leads) => return Ok(server),
+                    Ok(Role::Leads) => return Ok(server.clone()),
                     Ok(Role::Other) => format!("{} does not lead", server.address),
                     Ok(Role::ZooKeeper) => format!(
                         "{} is a ZooKeeper server, which cannot restore an ensemble",
@@ -196,23 +204,67 @@ fn no_thread(error: &std::io::Error) -> Failure {
     Failure::usage(format!("cannot start a thread: {error}"))
 }
 
-/// A server, and its answer about its part.
-type Asked = (AdminServer, Result<Role, Failure>);
+/// A server's answer to the command `ensemble`.
+type Answer = Result<Map<String, Value>, Failure>;
 
-/// Asks all servers for their parts at the same time. The answers come as they arrive.
-fn ask_together(servers: Vec<AdminServer>) -> Result<Receiver<Asked>, Failure> {
+/// Asks all servers for their parts at the same time. The answers come as they arrive, each with its server's index.
+fn ask_together(servers: &[AdminServer]) -> Result<Receiver<(usize, Answer)>, Failure> {
     let (answered, answers) = channel();
-    for server in servers {
+    for (at, server) in servers.iter().cloned().enumerate() {
         let answered = answered.clone();
         let ask = move || {
-            let role = role(&server);
+            let answer = server.facts("ensemble").map(|(_, facts)| facts);
             // The leader may have been found already.
-            let _ = answered.send((server, role));
+            let _ = answered.send((at, answer));
         };
         let started = std::thread::Builder::new().spawn(ask);
         started.map_err(|error| no_thread(&error))?;
     }
     Ok(answers)
+}
+
+/// Returns the answers of `count` servers in their order. Waits only [`GRACE`] for the rest once the leader is certain.
+fn collect(arriving: &Receiver<(usize, Answer)>, count: usize) -> Vec<Option<Answer>> {
+    let mut answers = vec![None; count];
+    for (at, answer) in arriving {
+        answers[at] = Some(answer);
+        let facts: Vec<_> = answers.iter().flatten().flatten().collect();
+        if has_certain_leader(&facts) {
+            break;
+        }
+    }
+    let end = Instant::now() + GRACE;
+    while let Ok((at, answer)) =
+        arriving.recv_timeout(end.saturating_duration_since(Instant::now()))
+    {
+        answers[at] = Some(answer);
+    }
+    answers
+}
+
+/// Whether a leader has answered, and most voters say that they are with it. No silent server can then be a newer leader.
+fn has_certain_leader(answers: &[&Map<String, Value>]) -> bool {
+    let number = |facts: &Map<String, Value>, key| facts.get(key).and_then(Value::as_u64);
+    let term = |facts| number(facts, "leader_id").zip(number(facts, "epoch"));
+    let votes = |facts: &Map<String, Value>| facts.get("voting") == Some(&Value::Bool(true));
+    let mut leaders = answers
+        .iter()
+        .filter(|it| role_in(it) == Role::Leads && term(it).is_some());
+    leaders.any(|leader| {
+        let voters = answers
+            .iter()
+            .filter(|it| votes(it) && term(it) == term(leader));
+        // A server may answer at several addresses.
+        let ids: BTreeSet<_> = voters.filter_map(|it| number(it, "myid")).collect();
+        number(leader, "quorum_size").is_some_and(|all| 2 * ids.len() as u64 > all)
+    })
+}
+
+/// Whether a server answers, and is not in read-only mode.
+pub fn takes_part(server: &AdminServer) -> bool {
+    server
+        .facts("ensemble")
+        .is_ok_and(|(_, facts)| Rank::of(&facts) != Rank::ReadOnly)
 }
 
 /// Asks a server for its part.
@@ -339,6 +391,27 @@ mod tests {
         for (server, address) in servers.iter().zip(found) {
             let expected = json!({ "port": address.port(), "host": format!("Host: {name}") });
             assert_eq!(Value::Object(server.facts("ensemble").unwrap().1), expected);
+        }
+    }
+
+    #[test]
+    fn a_leader_is_certain_only_with_most_voters_of_its_epoch() {
+        let facts = |id: u8, state: &str, epoch: u8| {
+            json!({
+                "member": true, "myid": id, "state": state, "voting": state != "observing",
+                "leader_id": 1, "epoch": epoch, "quorum_size": 3,
+            })
+        };
+        let leader = || facts(1, "leading", 2);
+        for (answers, expected) in [
+            ([leader(), facts(2, "following", 2)], true),
+            ([leader(), facts(2, "following", 3)], false),
+            ([leader(), facts(4, "observing", 2)], false),
+            ([leader(), leader()], false),
+            ([facts(3, "following", 2), facts(2, "following", 2)], false),
+        ] {
+            let facts = answers.each_ref().map(|it| it.as_object().unwrap());
+            assert_eq!(has_certain_leader(&facts), expected, "{answers:?}");
         }
     }
 }

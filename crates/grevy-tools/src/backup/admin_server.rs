@@ -7,6 +7,7 @@ use grevy_proto::HostPort;
 use serde_json::{Map, Value};
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -20,7 +21,8 @@ const PROBE: &str = "/commands/ensemble";
 /// Beginning of the message if no connection could be opened, so that nothing was sent.
 pub const UNREACHED: &str = "cannot connect to the admin server";
 
-/// A way to talk to one admin server.
+/// A way to talk to one admin server. Clones share whether it answers.
+#[derive(Clone)]
 pub struct AdminServer {
     /// The server, as messages name it.
     pub address: String,
@@ -32,7 +34,9 @@ pub struct AdminServer {
     /// The header `Authorization`.
     identity: String,
     /// Whether the server has answered, and was not given up since.
-    answers: AtomicBool,
+    answers: Arc<AtomicBool>,
+    /// Whether the servers were ranked without waiting for this one's answer.
+    pub is_late: bool,
 }
 
 impl AdminServer {
@@ -53,7 +57,8 @@ impl AdminServer {
                 Some((scheme, secret)) => format!("{scheme} {secret}"),
                 None => "ip".to_owned(),
             },
-            answers: AtomicBool::new(false),
+            answers: Arc::default(),
+            is_late: false,
         })
     }
 

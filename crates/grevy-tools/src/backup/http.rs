@@ -6,6 +6,7 @@ use grevy_client::{Connector, Stream, Tcp, Tls};
 use std::fmt;
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::time::{sleep, timeout};
@@ -18,11 +19,12 @@ const MAX_HEAD: usize = 64 << 10;
 const START: usize = 4096;
 
 /// A way to talk to one HTTP server.
+#[derive(Clone)]
 pub struct HttpServer {
     connector: Connector,
     /// Time limit for connecting, and for the answer to a probe.
     patience: Duration,
-    thread: Thread,
+    thread: Arc<Thread>,
 }
 
 /// A request.
@@ -163,7 +165,7 @@ impl HttpServer {
         if let Some(tls) = tls {
             connector = connector.tls(tls);
         }
-        let thread = Thread::start();
+        let thread = Thread::start().map(Arc::new);
         Ok(Self {
             connector,
             patience,

@@ -263,6 +263,9 @@ struct Taken {
 fn take(place: &Place, servers: &[AdminServer], is_continued: bool) -> Result<Taken, Failure> {
     let mut first = None;
     for server in silent_last(servers) {
+        if server.is_late && !admin::takes_part(server) {
+            continue;
+        }
         match take_from(server, place, is_continued) {
             Ok(taken) => {
                 place.publish(&taken.name)?;

@@ -296,3 +296,24 @@ fn a_slow_backup_is_listed_before_its_end_and_hides_no_later_write() {
     };
     assert_eq!(state, [1, 1]);
 }
+
+#[test]
+fn a_backup_does_not_wait_for_a_frozen_follower() {
+    let (_server, port) = start("backup-frozen-follower");
+    let folder = directory("backups-frozen-follower").display().to_string();
+    let [frozen, leader, follower] = [(); 3].map(|()| Relay::new(&port));
+    let admin = [&frozen, &leader, &follower].map(|relay| &*relay.address);
+    let admin = format!("--admin={}", admin.join(","));
+    let backup = Running::new(&["backup", &folder, &admin, "--timeout=600000"]);
+    for (relay, id, state) in [(&leader, 2, "leading"), (&follower, 3, "following")] {
+        let facts = serde_json::json!({
+            "member": true, "myid": id, "state": state, "voting": true, "leader_id": 2, "epoch": 1,
+            "quorum_size": 3, "committed_zxid": "0x1",
+        });
+        let answer = format!("HTTP/1.1 200 OK\r\n\r\n{facts}");
+        relay.catch("ensemble").send(answer.as_bytes());
+    }
+    follower.catch("snapshot").pass();
+    follower.open();
+    assert_eq!(backup.end(), (Some(0), String::new()));
+}
