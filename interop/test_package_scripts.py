@@ -8,7 +8,7 @@ from harness.paths import REPOSITORY
 
 def packaged(root, files, script, *arguments, **variables) -> str:
     """Runs a script of `packaging` with its folders below `root`. Stand-ins print their arguments."""
-    folders = r"(?<=[ =(|:-])(?=/(?:conf|data|bitnami|opt|etc|var|usr|run/|docker-))"
+    folders = r"(?<=[ =(|:<>-])(?=/(?:conf|data|bitnami|opt|etc|var|usr|run/|tmp/|docker-))"
     source = REPOSITORY / "packaging" / script
     texts = {f"own/{file.name}": file.read_text() for file in source.parent.iterdir() if file.is_file()}
     for name in ["getent", "id", "install", "chown", "update-alternatives", "deb-systemd-helper", "zkServer.sh"]:
@@ -19,7 +19,7 @@ def packaged(root, files, script, *arguments, **variables) -> str:
         (root / name).chmod(0o755)
     variables["PATH"] = f"{root}/usr/share/zookeeper/bin:/usr/bin:/bin"
     command = [root / "own" / source.name, *arguments]
-    return subprocess.run(command, env=variables, capture_output=True, text=True, check=True).stdout
+    return subprocess.run(command, env=variables, capture_output=True, text=True, check=True, timeout=60).stdout
 
 
 def test_the_package_leaves_data_whose_configuration_it_does_not_know(tmp_path):
@@ -49,3 +49,36 @@ def test_the_unit_takes_the_defaults_of_debian(tmp_path):
     files = {"etc/default/zookeeper": 'ZOOCFG=/my/a.cfg\nJAVA_OPTS=-Da=1\n[ -n "$DEBUG" ] && set -x\n'}
     told = packaged(tmp_path, files, "debian/start")
     assert "start-foreground /my/a.cfg " in told and "-Da=1" in told
+
+
+def second_pod(root, grevy: str) -> str:
+    """Runs a pod without data. `grevy` is the script of that program's stand-in."""
+    programs = "usr/share/zookeeper/bin"
+    files = {
+        "tmp/x": "",
+        f"{programs}/hostname": "#!/bin/sh\necho zk-1\n",
+        f"{programs}/grevy": f"#!/bin/sh\n{grevy}\n",
+    }
+    return packaged(root, files, "image/pod", GREVY_PEERS="peers", GREVY_ENSEMBLE="ready")
+
+
+def test_a_pod_gives_slow_name_servers_more_time_and_tells_the_error(tmp_path):
+    grevy = """[ "$1" = members ] || exit 0
+        echo "$3" >>/tmp/timeouts
+        if [ "$(wc -l </tmp/timeouts)" = 7 ]; then echo 'server.2=zk-1.peers:1:2:participant;3'; exit; fi
+        if [ "$3" = 20000 ]; then echo "grevy: connection refused" >&2; else echo "grevy: no answer within $3 ms" >&2; fi
+        exit 6"""
+    told = second_pod(tmp_path, grevy)
+    assert (tmp_path / "tmp/timeouts").read_text().split() == "2000 4000 8000 16000 20000 2000 4000".split()
+    assert "to join it: no answer within 2000 ms\n" in told and "start-foreground" in told
+
+
+def test_a_pod_that_waits_for_an_ensemble_stops_at_once(tmp_path):
+    grevy = """[ "$1" = members ] && [ ! -e /tmp/asked ] || { echo "$1" >>/tmp/asked; exit 6; }
+        touch /tmp/asked
+        "$(dirname "$0")/../../../../own/before-stop" 1
+        kill "$PPID"
+        exec >/dev/null 2>&1
+        while [ -d "/proc/$PPID" ]; do sleep 0.1; done"""
+    assert second_pod(tmp_path, grevy) == ""
+    assert (tmp_path / "tmp/asked").read_text() == ""
