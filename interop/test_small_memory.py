@@ -8,8 +8,10 @@ import socket
 import pytest
 
 from harness import fourletter, records
+from harness.certificates import Certificates
 from harness.disks import Shim
 from harness.jute import int32
+from harness.ports import free_port
 from harness.waiting import wait_until
 from harness.wire import Op, frame, read_header
 from test_memory import MIB, memory
@@ -87,6 +89,28 @@ def test_sockets_of_clients_that_do_not_read_stay_within_the_bound(server):
             with connected(server.port) as newcomer:
                 assert newcomer.ok(Op.GET_DATA, get) == reader.ok(Op.GET_DATA, get)
         wait_until(lambda: percent_of_bound(server) == 0, "the memory is free")
+
+
+def test_long_unfinished_tls_handshakes_stay_within_the_bound(new_server, tmp_path):
+    raise_file_limit(2300)
+    port = free_port()
+    config = PATIENT | Certificates(tmp_path).server_config(port) | {"nio.sessionlessCnxnTimeout": "600000"}
+    server = new_server(kind="grevy", config=config)
+    server.environment = {"GREVY_MEMORY": "128M"}
+    server.start()
+    # Four records with most of a ClientHello of 64 KB.
+    parts = [b"\x01\x00\xfd\x00" + bytes(14_996), *[bytes(15_000)] * 3]
+    hello = b"".join(b"\x16\x03\x01" + len(part).to_bytes(2, "big") + part for part in parts)
+    with contextlib.ExitStack() as stack:
+        slow = stack.enter_context(socket.create_connection(("127.0.0.1", port)))
+        slow.sendall(hello[:500])
+        for _ in range(1500):
+            stack.enter_context(socket.create_connection(("127.0.0.1", port))).sendall(hello)
+        server.await_log("has not finished its TLS handshake")
+        wait_until(lambda: 50 < percent_of_bound(server) <= 100, "only as many have gone as needed")
+        slow.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            slow.recv(1)
 
 
 def test_access_control_lists_of_deleted_znodes_take_little_memory(server):

@@ -6,6 +6,7 @@
 //! Long answers wait sooner while the tree, watches or logins take much.
 //! Clients that have stopped reading get the room that all others leave. Beyond that, those are disconnected that have held
 //! most for longest. A client whose system takes output every second, or that waits for the server, is never disconnected here.
+//! An unusually long TLS handshake that is not finished counts like a client that does not read.
 
 use super::client::Client;
 use super::shared::Shared;

@@ -37,18 +37,26 @@ impl Client {
             wire.conn.buffer().waive_data();
             self.account(wire);
         }
+        if wire.tls.as_ref().is_some_and(|tls| tls.is_bloated()) {
+            footprint.stall = Some(PATIENCE);
+        }
         let tls = wire.tls.as_ref().map(|tls| TLS + tls.held() + tls.input());
         footprint.bytes += wire.conn.memory() + tls.unwrap_or(0);
         footprint
     }
 
-    /// Ends a connection that occupies so many `bytes`, unless its client has gone on reading. The session stays.
+    /// Ends a connection that occupies so many `bytes`, unless its client has gone on. The session stays.
     pub(in crate::clients) fn end_if_stalled(&self, bytes: usize, bound: usize) {
-        if self.aborted.load(Ordering::Relaxed) || self.stall().is_none() {
-            return;
-        }
+        let wire = self.wire.try_lock();
+        let is_bloated = wire.is_some_and(|it| it.tls.as_ref().is_some_and(|tls| tls.is_bloated()));
+        let fault = match () {
+            () if self.aborted.load(Ordering::Relaxed) => return,
+            () if is_bloated => "has not finished its TLS handshake",
+            () if self.stall().is_some() => "does not read",
+            () => return,
+        };
         let line = format_args!(
-            "closing connection: all clients together occupy more than {} MiB, and this client with {} KiB does not read; \
+            "closing connection: all clients together occupy more than {} MiB, and this client with {} KiB {fault}; \
              check the client, or give the server more memory peer={}",
             bound >> 20,
             bytes >> 10,

@@ -26,6 +26,8 @@ const HANDSHAKE: u8 = 0x16;
 const BUFFER: usize = 64 << 10;
 /// Replaces [`BUFFER`] while memory is short. Events are shared among their watchers until they are encrypted.
 const SMALL_BUFFER: usize = 8 << 10;
+/// Bytes within which clients finish a handshake, also with a chain of certificates.
+const USUAL_HANDSHAKE: usize = 16 << 10;
 
 thread_local! {
     /// A worker's buffer for decrypted bytes, so that idle connections hold none.
@@ -111,6 +113,11 @@ impl Session {
     /// Whether the handshake is neither complete nor has failed.
     pub(super) fn is_handshaking(&self) -> bool {
         self.handshake.is_some()
+    }
+
+    /// Whether the handshake waits for its client, which has sent far more than usual.
+    pub(super) fn is_bloated(&self) -> bool {
+        self.is_handshaking() && self.step.is_none() && self.kept > USUAL_HANDSHAKE
     }
 
     /// Whether the client's first message has had its answer.
