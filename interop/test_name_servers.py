@@ -26,7 +26,8 @@ def with_names(names):
     return {"LD_PRELOAD": str(preloaded("names")), "NAMES": str(names)}
 
 
-def test_a_quorum_forms_again_while_the_name_servers_are_down(names, new_server):
+@pytest.mark.parametrize("are_silent", [False, True], ids=["failing", "silent"])
+def test_a_quorum_forms_again_while_the_name_servers_are_down(names, new_server, are_silent):
     lines = {f"server.{sid}": f"zk{sid}.test:{free_port()}:{free_port()}" for sid in (1, 2)}
     servers = []
     for sid in (1, 2):
@@ -39,7 +40,35 @@ def test_a_quorum_forms_again_while_the_name_servers_are_down(names, new_server)
     for server in servers:
         server.wait()
     names.unlink()
-    servers[0].restart()
+    if are_silent:
+        # Each lookup waits for a writer.
+        os.mkfifo(names)
+    servers[0].stop()
+    wait_until(lambda: not servers[1].serves(), "the quorum is lost")
+    servers[0].spawn()
+    wait_until(servers[0].serves, "the quorum is back long before a lookup ends", seconds=15)
+
+
+def test_a_new_name_for_clients_leaves_their_port_open_until_it_is_found(names, new_server):
+    port, peer = free_port(), f"{ADDRESS}:{free_port()}:{free_port()}"
+    config = {"server.1": f"{peer};old.test:{port}", "standaloneEnabled": "false", "reconfigEnabled": "true"}
+    server = new_server(kind="grevy", config=config | {"skipACL": "yes", "clientPort": None})
+    server.data.mkdir(exist_ok=True)
+    (server.data / "myid").write_text("1")
+    server.environment = with_names(names)
+    server.spawn()
+
+    def succeeds(address, *command):
+        return subprocess.run([server.binary(), *command, "--server", f"{address}:{port}"], check=False).returncode == 0
+
+    wait_until(lambda: succeeds(ADDRESS, "ls", "/"), "the server serves")
+    names.unlink()
+    assert succeeds(ADDRESS, "reconfig", "--add", f"server.1={peer};new.test:{port}")
+    server.await_log("cannot serve clients at new.test")
+    assert succeeds(ADDRESS, "ls", "/")
+    names.write_text("127.0.0.2")
+    server.await_log(f"clients are now served at 127.0.0.2:{port}")
+    assert succeeds("127.0.0.2", "ls", "/")
 
 
 def test_a_client_of_grevy_keeps_its_session_while_the_name_servers_are_down(names, new_server):

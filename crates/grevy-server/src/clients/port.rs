@@ -20,12 +20,16 @@ use tracing::{error, info, warn};
 /// The file in the data directory that holds the client port, for programs that start a server with
 /// `clientPort=0`. It exists while the server listens.
 pub const PORT_FILE: &str = "client.port";
+/// Pause after a failed lookup of the port's new name.
+const LOOKUP_PAUSE: Duration = Duration::from_secs(1);
 
 /// The open client port, with the tasks that accept connections.
 pub struct ClientListener {
     shared: Arc<Shared>,
     workers: Vec<UnboundedSender<Accepted>>,
     here: Option<Listen>,
+    /// The address of the last socket, so that going back there needs no name server.
+    bound: Option<SocketAddr>,
     accepting: JoinSet<()>,
     /// The numbers that the port has had. Connections outlast a move.
     numbers: BTreeSet<u16>,
@@ -46,6 +50,7 @@ impl ClientListener {
             shared,
             workers,
             here,
+            bound: None,
             accepting: JoinSet::new(),
             numbers: BTreeSet::new(),
         };
@@ -56,6 +61,7 @@ impl ClientListener {
     fn accept(&mut self, sockets: Vec<TcpListener>) -> io::Result<JoinSet<()>> {
         let protocol = protocol(&self.shared.config.clients);
         let mut accepting = JoinSet::new();
+        self.bound = sockets.first().map(TcpListener::local_addr).transpose()?;
         for socket in sockets {
             self.numbers.insert(socket.local_addr()?.port());
             let socket = tokio::net::TcpListener::from_std(socket)?;
@@ -76,18 +82,18 @@ impl ClientListener {
         let mut wanted = shared.client_port.subscribe();
         loop {
             let listen = wanted.borrow_and_update().clone();
-            self.follow(listen).await;
+            match listen {
+                listen if listen == self.here => {}
+                None => self.close().await,
+                Some(listen) => tokio::select! {
+                    address = look_up(listen.clone()) => self.move_to(listen, address).await,
+                    // The name may never be found.
+                    Ok(()) = wanted.changed() => continue,
+                },
+            }
             if wanted.changed().await.is_err() {
                 return;
             }
-        }
-    }
-
-    async fn follow(&mut self, wanted: Option<Listen>) {
-        match wanted {
-            wanted if wanted == self.here => {}
-            None => self.close().await,
-            Some(wanted) => self.move_to(wanted).await,
         }
     }
 
@@ -111,23 +117,21 @@ impl ClientListener {
     }
 
     /// Moves the port. Open connections stay.
-    async fn move_to(&mut self, wanted: Listen) {
-        let is_same = |here: &Listen| {
-            here.port == wanted.port && here.is_every_address() && wanted.is_every_address()
+    async fn move_to(&mut self, wanted: Listen, address: SocketAddr) {
+        let is_same = |here: &Listen| match wanted.is_every_address() {
+            true => here.port == wanted.port && here.is_every_address(),
+            false => self.bound == Some(address),
         };
         if self.here.as_ref().is_some_and(is_same) {
             self.here = Some(wanted);
             return;
         }
         // Two sockets of the same port may be in each other's way.
-        let before = match self.here.take_if(|here| here.port == wanted.port) {
-            Some(before) => {
-                self.accepting.shutdown().await;
-                Some(before)
-            }
-            None => None,
-        };
-        match self.listen(&wanted).await {
+        let before = self.here.take_if(|here| here.port == wanted.port);
+        if before.is_some() {
+            self.accepting.shutdown().await;
+        }
+        match self.listen(address).await {
             Ok(address) => {
                 info!("clients are now served at {address}");
                 self.here = Some(wanted);
@@ -137,8 +141,8 @@ impl ClientListener {
                     "cannot serve clients at {wanted}, as the new configuration says: {why}; \
                      reconfigure again or restart this server to retry"
                 );
-                if let Some(before) = before {
-                    match self.listen(&before).await {
+                if let Some((before, bound)) = before.zip(self.bound) {
+                    match self.listen(every_address(&before).unwrap_or(bound)).await {
                         Ok(_) => self.here = Some(before),
                         Err(why) => error!("cannot listen on {before} again: {why}"),
                     }
@@ -147,11 +151,9 @@ impl ClientListener {
         }
     }
 
-    async fn listen(&mut self, listen: &Listen) -> io::Result<SocketAddr> {
-        let (listen, backlog) = (listen.clone(), self.shared.config.clients.backlog);
-        // Looking up the name may take long.
-        let bound = tokio::task::spawn_blocking(move || bind(&listen, backlog)).await;
-        let sockets = bound.map_err(io::Error::other)??;
+    async fn listen(&mut self, address: SocketAddr) -> io::Result<SocketAddr> {
+        let sockets = listener::bind(address).map_err(|(_, error)| error)?;
+        let sockets = listener::listen(sockets, self.shared.config.clients.backlog)?;
         let address = sockets.first().map(TcpListener::local_addr);
         let address = address.unwrap_or_else(|| Err(io::Error::other("there is no socket")))?;
         self.accepting = self.accept(sockets)?;
@@ -172,9 +174,27 @@ pub fn protocol(clients: &Clients) -> Protocol {
     }
 }
 
-fn bind(listen: &Listen, backlog: u32) -> io::Result<Vec<TcpListener>> {
-    let sockets = listener::bind(resolve(listen)?).map_err(|(_, error)| error)?;
-    listener::listen(sockets, backlog)
+/// Looks up the address until it is found. The name servers may be down, or learn of a new name late.
+async fn look_up(listen: Listen) -> SocketAddr {
+    let mut is_told = false;
+    loop {
+        let name = listen.clone();
+        let found = tokio::task::spawn_blocking(move || resolve(&name)).await;
+        match found.map_err(io::Error::other).flatten() {
+            Ok(address) => return address,
+            Err(why) if !std::mem::replace(&mut is_told, true) => error!(
+                "cannot serve clients at {listen}, as the new configuration says: {why}; check that name \
+                 and the name servers. This server keeps looking it up"
+            ),
+            Err(_) => {}
+        }
+        tokio::time::sleep(LOOKUP_PAUSE).await;
+    }
+}
+
+fn every_address(listen: &Listen) -> Option<SocketAddr> {
+    let every = SocketAddr::from(([0, 0, 0, 0], listen.port));
+    listen.is_every_address().then_some(every)
 }
 
 /// Looks up the address to listen on.
@@ -182,8 +202,8 @@ fn bind(listen: &Listen, backlog: u32) -> io::Result<Vec<TcpListener>> {
 /// # Errors
 /// If the name has no address.
 pub fn resolve(listen: &Listen) -> io::Result<SocketAddr> {
-    if listen.is_every_address() {
-        return Ok(SocketAddr::from(([0, 0, 0, 0], listen.port)));
+    if let Some(every) = every_address(listen) {
+        return Ok(every);
     }
     let host = listen.host.as_deref().unwrap_or("0.0.0.0");
     let mut addresses = (host, listen.port).to_socket_addrs()?;
