@@ -7,11 +7,14 @@ use grevy_tls::rustls::pki_types::CertificateDer;
 use grevy_tls::{Certificate, ListNews, Objection, Renewal, Tls};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
+use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
 /// Pause between looks at the files.
 const PAUSE: Duration = Duration::from_secs(2);
+/// Time after which a look at the files is reported.
+const LONG_LOOK: Duration = Duration::from_secs(10);
 /// Pause between warnings about a certificate that expires soon.
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -36,6 +39,31 @@ pub(crate) async fn keep_fresh_with(
     whom: &'static str,
     renew: impl Fn(&Tls) -> Result<Renewal, Objection> + Clone + Send + 'static,
 ) {
+    // Neither a disk that hangs nor a silent authority may hold up the other task.
+    tokio::select! {
+        () = keep_lists(&tls, whom) => {}
+        () = keep_files(&tls, whom, renew) => {}
+    }
+}
+
+async fn keep_lists(tls: &Arc<Tls>, whom: &'static str) {
+    loop {
+        let tls = tls.clone();
+        if spawn_blocking(move || fetch_lists(&tls, whom))
+            .await
+            .is_err()
+        {
+            return;
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+async fn keep_files(
+    tls: &Arc<Tls>,
+    whom: &'static str,
+    renew: impl Fn(&Tls) -> Result<Renewal, Objection> + Clone + Send + 'static,
+) {
     let keep_former = |why: &dyn std::error::Error| {
         error!("{why}. Connections of {whom} go on with the former certificates");
     };
@@ -46,11 +74,19 @@ pub(crate) async fn keep_fresh_with(
         pause = PAUSE;
         let (looking, renew) = (tls.clone(), renew.clone());
         // Reading a store takes long by design, to slow down guesses of its password.
-        let looked = tokio::task::spawn_blocking(move || {
-            fetch_lists(&looking, whom);
-            renew(&looking)
-        });
-        let Ok(renewal) = looked.await else {
+        let mut look = spawn_blocking(move || renew(&looking));
+        let looked = match tokio::time::timeout(LONG_LOOK, &mut look).await {
+            Ok(looked) => looked,
+            Err(_) => {
+                warn!(
+                    "a look at the key store and the trust store for {whom} has taken {} s so far; check their \
+                     disk. Connections go on with the former certificates",
+                    LONG_LOOK.as_secs()
+                );
+                look.await
+            }
+        };
+        let Ok(renewal) = looked else {
             return;
         };
         match renewal {
@@ -60,7 +96,7 @@ pub(crate) async fn keep_fresh_with(
             Ok(Renewal::Failed(error)) => keep_former(&error),
             Err(objection) => keep_former(&objection),
         }
-        report(&tls);
+        report(tls);
         reported = Instant::now();
     }
 }

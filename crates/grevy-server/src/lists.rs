@@ -1,10 +1,11 @@
 //! Fetches lists of revoked certificates over HTTP. They are signed, so HTTPS is not needed.
 
+use crate::sockets;
 use std::io::{self, Read as _, Write as _};
-use std::net::{TcpStream, ToSocketAddrs as _};
+use std::net::ToSocketAddrs as _;
 use std::time::{Duration, Instant};
 
-/// Time for a whole answer.
+/// Time for a connection after the lookup of the name, and then for a whole answer.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// The longest answer, in bytes.
 const MAX_ANSWER: u64 = 16 << 20;
@@ -28,11 +29,6 @@ pub fn fetch(address: &str) -> Result<Vec<u8>, String> {
 }
 
 fn ask(host: &str, path: &str) -> io::Result<Vec<u8>> {
-    let end = Instant::now() + PATIENCE;
-    let left = || match end.saturating_duration_since(Instant::now()) {
-        Duration::ZERO => Err(io::Error::from(io::ErrorKind::TimedOut)),
-        left => Ok(left),
-    };
     let has_port = host.rsplit(':').next().is_some_and(|port| {
         port.len() < host.len() && port.bytes().all(|byte| byte.is_ascii_digit())
     });
@@ -40,14 +36,12 @@ fn ask(host: &str, path: &str) -> io::Result<Vec<u8>> {
         true => host.to_socket_addrs(),
         false => (host.trim_matches(['[', ']']), 80).to_socket_addrs(),
     };
-    let mut stream = Err(io::Error::other("the host has no address"));
-    for address in addresses? {
-        stream = TcpStream::connect_timeout(&address, left()?);
-        if stream.is_ok() {
-            break;
-        }
-    }
-    let mut stream = stream?;
+    let mut stream = sockets::connect(&addresses?.collect::<Vec<_>>(), PATIENCE)?;
+    let end = Instant::now() + PATIENCE;
+    let left = || match end.saturating_duration_since(Instant::now()) {
+        Duration::ZERO => Err(io::Error::from(io::ErrorKind::TimedOut)),
+        left => Ok(left),
+    };
     stream.set_write_timeout(Some(left()?))?;
     // Version 1.0 has no answers in pieces.
     let request = format!("GET {path} HTTP/1.0\r\nHost: {host}\r\n\r\n");

@@ -1,11 +1,24 @@
-//! Sockets that listen, for clients, other servers and the admin server.
+//! Sockets that listen, for clients, other servers and the admin server, and connections of threads that may wait.
 
 use socket2::{Domain, Socket, Type};
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
+use std::time::Duration;
 
 /// Connections that may wait to be accepted at ports that are not for clients.
 const BACKLOG: i32 = 128;
+/// Most shares into which the time to connect is divided. Further addresses get as much.
+const MOST_SHARES: usize = 4;
+
+/// Connects to the first address that answers. Each one gets a share of the `time`, because the first may be silent.
+pub(crate) fn connect(addresses: &[SocketAddr], time: Duration) -> io::Result<TcpStream> {
+    let share = time / addresses.len().clamp(1, MOST_SHARES) as u32;
+    let mut result = Err(io::Error::other("the name has no address"));
+    for address in addresses {
+        result = result.or_else(|_| TcpStream::connect_timeout(address, share));
+    }
+    result
+}
 
 /// Binds a port on every address of this machine, IPv4 and IPv6, as the JVM does for `0.0.0.0`.
 pub fn everywhere<T>(port: u16, bind: impl Fn(SocketAddr) -> io::Result<T>) -> io::Result<T> {
@@ -62,4 +75,21 @@ pub(crate) fn limit_output(socket: &tokio::net::TcpStream, bytes: u32) {
     let _ = socket2::SockRef::from(socket).set_tcp_notsent_lowat(bytes);
     #[cfg(not(target_os = "linux"))]
     let _ = (socket, bytes);
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silent_first_address_leaves_time_for_the_second() {
+        // Linux drops further attempts while the queue of a listener is full.
+        let full = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        socket2::SockRef::from(&full).listen(0).unwrap();
+        let _queued = TcpStream::connect(full.local_addr().unwrap()).unwrap();
+        let open = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let places = [&full, &open].map(|it| it.local_addr().unwrap());
+        let stream = connect(&places, Duration::from_secs(1)).unwrap();
+        assert_eq!(stream.peer_addr().unwrap(), places[1]);
+    }
 }

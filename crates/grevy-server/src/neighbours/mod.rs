@@ -8,20 +8,19 @@ pub(crate) mod progress;
 pub mod stop;
 
 use crate::parts::Parts;
+use crate::sockets;
 use grevy_node::EnsembleMembers;
 use grevy_proto::membership::Member;
 use grevy_proto::{HostPort, ServerId, SessionId, Zxid};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::{self, Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};
+use std::net::ToSocketAddrs as _;
 use std::thread;
 use std::time::Duration;
 
 /// Longest time for the answer of one server.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// Most addresses of one server's name that are tried.
-const MOST_ADDRESSES: usize = 4;
 /// Longest answer that is read, in bytes: that to `srvr`, and that to `cons`.
 const LONGEST: u64 = 4096;
 const LONGEST_LIST: u64 = 16 << 20;
@@ -186,19 +185,9 @@ pub fn address(parts: &Parts, mine: Option<&Member>, member: &Member) -> Result<
     Ok(address)
 }
 
-/// Connects to the first address that answers. Each one gets a share of the time, because the first may be silent.
-fn connect(places: &[SocketAddr]) -> io::Result<TcpStream> {
-    let share = PATIENCE / places.len().clamp(1, MOST_ADDRESSES) as u32;
-    let mut result = Err(io::ErrorKind::AddrNotAvailable.into());
-    for place in places.iter().take(MOST_ADDRESSES) {
-        result = result.or_else(|_| TcpStream::connect_timeout(place, share));
-    }
-    result
-}
-
 fn exchange(address: &HostPort, word: &[u8], longest: u64) -> io::Result<String> {
     let places: Vec<_> = (&*address.host, address.port).to_socket_addrs()?.collect();
-    let mut stream = connect(&places)?;
+    let mut stream = sockets::connect(&places, PATIENCE)?;
     stream.set_read_timeout(Some(PATIENCE))?;
     stream.set_write_timeout(Some(PATIENCE))?;
     stream.write_all(word)?;
@@ -255,18 +244,6 @@ mod tests {
         let address = silent.local_addr().unwrap().to_string().parse().unwrap();
         let error = exchange(&address, b"srvr", LONGEST).unwrap_err();
         assert_eq!(error.to_string(), "no answer within 1 s");
-    }
-
-    #[cfg(target_os = "linux")]
-    #[test]
-    fn a_silent_first_address_leaves_time_for_the_second() {
-        // Linux drops further attempts while the queue of a listener is full.
-        let full = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        socket2::SockRef::from(&full).listen(0).unwrap();
-        let _queued = TcpStream::connect(full.local_addr().unwrap()).unwrap();
-        let open = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let places = [&full, &open].map(|it| it.local_addr().unwrap());
-        assert_eq!(connect(&places).unwrap().peer_addr().unwrap(), places[1]);
     }
 
     #[test]
