@@ -194,6 +194,15 @@ def test_a_quorum_does_not_wait_for_a_java_leader_that_froze_during_a_join(new_e
         ensemble.await_serving(1, 2)
 
 
+def test_a_java_server_with_short_ticks_is_left_time_to_end_its_election(new_ensemble):
+    ensemble = new_ensemble("java", "grevy", "grevy", config={"tickTime": "200", "syncLimit": "10"}).start_led_by(3)
+    open_session(ensemble.port(3)).close_session()
+    ensemble.await_same()
+    ensemble.kill(3)
+    ensemble.await_leader(among=[1, 2])
+    ensemble.await_serving(1, 2)
+
+
 def test_a_terminal_that_nobody_reads_does_not_keep_a_server_from_stopping(new_server):
     server = new_server(kind="grevy", config={"snapCount": "4", "preAllocSize": "64", "forceSync": "no"})
     reader, terminal = os.openpty()

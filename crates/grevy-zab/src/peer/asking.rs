@@ -12,56 +12,81 @@ use alloc::format;
 use alloc::vec::Vec;
 use core::time::Duration;
 use grevy_proto::ServerId;
-use grevy_proto::election::PeerState;
+use grevy_proto::election::{Notification, PeerState};
+
+/// Time between two questions. A Java server ends its election only after 200 ms without a message.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Time that a Java leader has to call back. It closes a good election connection if both servers have dialled at once.
+const CALLING_BACK: Duration = Duration::from_millis(500);
 
 /// A wait for Java servers.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Asking {
     /// The time of the next question.
     pub next: Time,
-    /// The sum of the intervals since the last answer. Unlike the clock, it leaves out pauses of this server.
+    /// The time without an answer at the next question. Unlike the clock, it leaves out pauses of this server.
     unanswered: Duration,
+    /// The round in the first answer.
+    round: Option<i64>,
 }
 
 impl Peer {
     /// Begins or ends the wait. Most waits end before the first question.
     pub(super) fn note_wait_for_java(&mut self, now: Time) {
-        let begun = Asking {
-            next: now + self.common.ping_interval(),
-            unanswered: Duration::ZERO,
+        if self.awaited_java_servers().is_empty() {
+            self.asking = None;
+            return;
+        }
+        let unanswered = match self.role {
+            // With `maxTimeToWaitForEpoch`, a leader that lacks a quorum takes a question for the loss of an elector.
+            Role::Learning(_) => INTERVAL.max(self.common.agreement() / 2),
+            _ => INTERVAL,
         };
-        let waits = !self.awaited_java_servers().is_empty();
-        self.asking = waits.then(|| self.asking.unwrap_or(begun));
+        self.asking.get_or_insert(Asking {
+            next: now + unanswered,
+            unanswered,
+            round: None,
+        });
     }
 
-    /// Asks, if that is due. Ends the role of a learner whose connection has not come about, and whose questions get no answers.
+    /// Gives the Java server that this one dials a moment to restore their election connection.
+    pub(super) fn await_call(&mut self, now: Time) {
+        if let Some(asking) = &mut self.asking {
+            asking.next = now + CALLING_BACK;
+        }
+    }
+
+    /// Asks, if that is due. Ends the role of a learner that reaches its leader on no port.
     pub(super) fn ask_java_servers(&mut self, now: Time) -> Result<(), RoleEnded> {
         let Some(asking) = self.asking.as_mut().filter(|it| it.next <= now) else {
             return Ok(());
         };
-        let interval = self.common.ping_interval();
-        asking.next = now + interval;
-        asking.unanswered += interval;
         // A connection has a time limit of its own, which answers renew. A frozen server ends no handshake of TLS or SASL.
         if let Role::Learning(learner) = &self.role
             && learner.link().is_none()
-            && asking.unanswered >= self.common.agreement()
+            && (asking.unanswered >= self.common.agreement()
+                || self.common.connected.get(&learner.dials()) == Some(&false))
         {
             let text = format!("server {} does not answer on any port", learner.dials().0);
             return Err(RoleEnded(text));
         }
+        asking.next = now + INTERVAL;
+        asking.unanswered += INTERVAL;
         for server in self.awaited_java_servers() {
             self.notify(server, PeerState::Looking, Vote::for_nobody(self.round));
         }
         Ok(())
     }
 
-    /// Takes a message on the election port as a sign of life of the Java server that this one joins.
-    pub(super) fn hear_answer(&mut self, now: Time, from: ServerId) {
+    /// Gives the Java server that this one joins more time, if its message shows that the leader is still the same.
+    pub(super) fn hear_answer(&mut self, now: Time, from: ServerId, said: &Notification) {
         if let (Some(asking), Role::Learning(learner)) = (&mut self.asking, &mut self.role)
             && learner.dials() == from
+            && said.state != PeerState::Looking
+            && said.leader == learner.leader
+            && said.round == *asking.round.get_or_insert(said.round)
         {
-            asking.unanswered = Duration::ZERO;
+            asking.unanswered = INTERVAL;
             learner.renew_patience(&mut self.common, now);
         }
     }
@@ -127,8 +152,13 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_java_leader_gets_the_init_limit_only_if_it_answers_questions() {
-        for (answer, expected) in [(None, 7), (Some((PeerState::Leading, JAVA.0)), 37)] {
+    fn a_silent_java_leader_gets_the_init_limit_only_if_it_answers_as_leader() {
+        for (answer, expected) in [
+            (None, 7),
+            (Some((PeerState::Leading, JAVA.0)), 40),
+            (Some((PeerState::Following, 3)), 7),
+            (Some((PeerState::Looking, JAVA.0)), 7),
+        ] {
             let mut peer = dialling();
             peer.link_dialled(Time(0), LINK);
             assert_eq!(gives_up(&mut peer, answer), Some(expected));
@@ -144,10 +174,23 @@ mod tests {
 
     #[test]
     fn an_elected_server_soon_learns_that_its_java_elector_has_another_leader() {
-        for (leader, expected) in [(3, 0), (2, 7)] {
+        for (leader, expected) in [(3, 1), (2, 7)] {
             let mut peer = elected(at(1, 3), at(1, 7));
             let answer = Some((PeerState::Following, leader));
             assert_eq!(gives_up(&mut peer, answer), Some(expected));
+        }
+    }
+
+    #[test]
+    fn a_java_leader_that_closes_the_election_connection_is_left_only_if_it_stays_away() {
+        for (calls_back, expected) in [(true, None), (false, Some(0))] {
+            let mut peer = dialling();
+            peer.handle_peer(Time(0), JAVA, false);
+            if calls_back {
+                peer.handle_peer(Time(100_000), JAVA, true);
+            }
+            let answer = Some((PeerState::Leading, JAVA.0));
+            assert_eq!(gives_up(&mut peer, answer), expected);
         }
     }
 

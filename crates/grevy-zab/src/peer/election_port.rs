@@ -22,7 +22,7 @@ impl Peer {
         }
         self.hear_past(now, from, message);
         self.hear_behind_link(from);
-        self.hear_answer(now, from);
+        self.hear_answer(now, from, message);
         match self.role {
             Role::Draining { .. } => self.heard.hear(now, from, message),
             Role::Leading(_) | Role::Learning(_) => {
@@ -108,7 +108,10 @@ impl Peer {
                     "server {} was gone before this server could follow it",
                     server.0
                 );
-                self.look(now, text);
+                match self.common.may_be_grevy(server) {
+                    true => self.look(now, text),
+                    false => self.await_call(now),
+                }
             }
             _ => {}
         }

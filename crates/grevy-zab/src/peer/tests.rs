@@ -179,7 +179,7 @@ fn a_follower_remembers_who_looked_before_it() {
 }
 
 #[test]
-fn a_leader_that_is_gone_before_it_was_reached_is_not_waited_for() {
+fn a_grevy_leader_that_is_gone_before_it_was_reached_is_not_waited_for() {
     for (lost, expected) in [(3, true), (2, false)] {
         let mut peer = start(1);
         for (from, state) in [(2, PeerState::Following), (3, PeerState::Leading)] {
@@ -188,6 +188,7 @@ fn a_leader_that_is_gone_before_it_was_reached_is_not_waited_for() {
         }
         let dials = |output: &Output| matches!(output, Output::Dial { leader, .. } if *leader == ServerId(3));
         assert!(outputs(&mut peer).iter().any(dials));
+        peer.common.java_voters.clear();
         peer.handle_peer(Time(1), ServerId(lost), false);
         let looks = |output: &Output| matches!(output, Output::Became(Part::Looking { .. }));
         assert_eq!(outputs(&mut peer).iter().any(looks), expected, "{lost}");
