@@ -124,3 +124,39 @@ pub fn ids(shown: &[CertificateDer<'_>], super_user: Option<&str>) -> Vec<Id> {
     let super_id = (super_user == Some(&*id)).then(|| Id::new("super", id.clone()));
     super_id.into_iter().chain([Id::new("x509", id)]).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use grevy_tls::Role;
+    use grevy_tls::testing::{Authority, Folder, Kind};
+    use std::sync::Barrier;
+
+    #[tokio::test]
+    async fn revocation_lists_are_fetched_while_the_stores_hang() {
+        let (folder, authority) = (Folder::new(), Authority::new("authority"));
+        let own = authority.issue("server", Kind::Usual);
+        let mut settings = folder.settings(Role::Server, &own, &[&authority.certificate()]);
+        settings.checks_revocation = true;
+        let tls = Arc::new(Tls::load(settings).unwrap());
+        let gate = Arc::new(Barrier::new(2));
+        let inner = gate.clone();
+        let hang = move |_: &Tls| {
+            inner.wait();
+            inner.wait();
+            Ok(Renewal::None)
+        };
+        let keeping = tokio::spawn(keep_fresh_with(tls.clone(), "clients", hang));
+        let outer = gate.clone();
+        spawn_blocking(move || outer.wait()).await.unwrap();
+
+        let publisher = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let list = format!("http://{}/list", publisher.local_addr().unwrap());
+        let client = authority.issue_with_list("alice", &list);
+        assert!(!tls.trusts_client(&[client.certificate]));
+        let asked = tokio::time::timeout(10 * PAUSE, publisher.accept()).await;
+        keeping.abort();
+        gate.wait();
+        assert!(asked.is_ok());
+    }
+}
