@@ -69,7 +69,8 @@ def test_a_pod_gives_slow_name_servers_more_time_and_tells_the_error(tmp_path):
         if [ "$3" = 20000 ]; then echo "grevy: connection refused" >&2; else echo "grevy: no answer within $3 ms" >&2; fi
         exit 6"""
     told = second_pod(tmp_path, grevy)
-    assert (tmp_path / "tmp/timeouts").read_text().split() == "2000 4000 8000 16000 20000 2000 4000".split()
+    timeouts = [int(it) for it in (tmp_path / "tmp/timeouts").read_text().split()]
+    assert timeouts == [2000, 4000, 8000, 16000, 20000, 2000, 4000]
     assert "to join it: no answer within 2000 ms\n" in told and "start-foreground" in told
 
 
