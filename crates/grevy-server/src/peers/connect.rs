@@ -57,21 +57,6 @@ pub async fn connect_to_any(addresses: &Addresses, limit: Duration) -> io::Resul
     }
 }
 
-/// Time after which a lookup counts as slow.
-const SLOW_LOOKUP: Duration = Duration::from_secs(1);
-
-/// Ends if the name servers keep the lookup of one of the `addresses` waiting, and otherwise never. Most attempts to connect are over before it asks.
-pub(super) async fn slow_lookup(addresses: &[HostPort]) {
-    tokio::time::sleep(SLOW_LOOKUP).await;
-    for address in addresses {
-        let lookup = tokio::net::lookup_host((address.host.to_string(), address.port));
-        if tokio::time::timeout(SLOW_LOOKUP, lookup).await.is_err() {
-            return;
-        }
-    }
-    std::future::pending().await
-}
-
 /// A name got no answer from the name servers. Holds the whole message.
 #[derive(Debug)]
 pub(super) struct NoNameServer(String);

@@ -10,7 +10,7 @@ use super::pauses::{LONGEST, Pauses};
 use super::rivals::Rivals;
 use super::stream::{self, Connection};
 use super::{Context, hello};
-use crate::peers::connect::{NoNameServer, slow_lookup};
+use crate::peers::connect::NoNameServer;
 use crate::peers::{reach, secure};
 use crate::sockets;
 use grevy_proto::HostPort;
@@ -25,8 +25,6 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-/// Pause between attempts at a remembered address while the name servers are silent.
-const BESIDE_LOOKUP: Duration = Duration::from_millis(500);
 /// Number of unanswered calls after which the log has a warning.
 const UNANSWERED: u32 = 5;
 /// A server that refuses this one ends the connection within this time.
@@ -310,24 +308,9 @@ impl Peer {
         let is_nameless = given.iter().all(|it| Reach::of(&it.host) == Reach::Nowhere);
         let named = configured.filter(|_| is_nameless);
         let host = named.or(addresses.first.first()).map_or("", |it| &it.host);
-        let (can_fall_back, remembered) = (!remembered.is_empty(), remembered.into());
-        // Silent name servers fail only after half a minute.
-        let meanwhile = async {
-            slow_lookup(&addresses.first).await;
-            loop {
-                match hello::dial(context, host, &remembered).await {
-                    Ok(connection) => return Ok(connection),
-                    Err(_) => tokio::time::sleep(BESIDE_LOOKUP).await,
-                }
-            }
-        };
-        let dialled = tokio::select! {
-            dialled = hello::dial(context, host, &addresses) => dialled,
-            dialled = meanwhile, if can_fall_back => dialled,
-        };
-        let connection = match dialled {
-            Err(error) if has_cause::<NoNameServer>(&error) && can_fall_back => {
-                let dialled = hello::dial(context, host, &remembered).await;
+        let connection = match hello::dial(context, host, &addresses).await {
+            Err(error) if has_cause::<NoNameServer>(&error) && !remembered.is_empty() => {
+                let dialled = hello::dial(context, host, &remembered.into()).await;
                 dialled.map_err(|other| more_telling(error, other))
             }
             other => other,
