@@ -51,15 +51,18 @@ def test_the_unit_takes_the_defaults_of_debian(tmp_path):
     assert "start-foreground /my/a.cfg " in told and "-Da=1" in told
 
 
-def second_pod(root, grevy: str) -> str:
+def pod(root, grevy: str, name: str = "zk-1") -> str:
     """Runs a pod without data. `grevy` is the script of that program's stand-in."""
     programs = "usr/share/zookeeper/bin"
     files = {
-        "tmp/x": "",
-        f"{programs}/hostname": "#!/bin/sh\necho zk-1\n",
+        "tmp/replicas": "3",
+        f"{programs}/hostname": f"#!/bin/sh\necho {name}\n",
+        f"{programs}/getent": "#!/bin/sh\necho 127.0.0.1\n",
+        f"{programs}/curl": "#!/bin/sh\n",
         f"{programs}/grevy": f"#!/bin/sh\n{grevy}\n",
     }
-    return packaged(root, files, "image/pod", GREVY_PEERS="peers", GREVY_ENSEMBLE="ready")
+    replicas = f"{root}/tmp/replicas"
+    return packaged(root, files, "image/pod", GREVY_PEERS="peers", GREVY_ENSEMBLE="ready", GREVY_REPLICAS=replicas)
 
 
 def test_a_pod_gives_slow_name_servers_more_time_and_tells_the_error(tmp_path):
@@ -68,10 +71,20 @@ def test_a_pod_gives_slow_name_servers_more_time_and_tells_the_error(tmp_path):
         if [ "$(wc -l </tmp/timeouts)" = 7 ]; then echo 'server.2=zk-1.peers:1:2:participant;3'; exit; fi
         if [ "$3" = 20000 ]; then echo "grevy: connection refused" >&2; else echo "grevy: no answer within $3 ms" >&2; fi
         exit 6"""
-    told = second_pod(tmp_path, grevy)
+    told = pod(tmp_path, grevy)
     timeouts = [int(it) for it in (tmp_path / "tmp/timeouts").read_text().split()]
     assert timeouts == [2000, 4000, 8000, 16000, 20000, 2000, 4000]
     assert "to join it: no answer within 2000 ms\n" in told and "start-foreground" in told
+
+
+def test_the_first_pod_keeps_looking_for_data_at_short_intervals(tmp_path):
+    grevy = """[ "$1" = members ] || exit 0
+        echo "$3" >>/tmp/timeouts
+        if [ "$(wc -l </tmp/timeouts)" = 3 ]; then echo 'server.1=zk-0.peers:1:2:participant;3'; exit; fi
+        echo "grevy: no answer within $3 ms" >&2
+        exit 6"""
+    pod(tmp_path, grevy, name="zk-0")
+    assert (tmp_path / "tmp/timeouts").read_text().split() == ["2000"] * 3
 
 
 def test_a_pod_that_waits_for_an_ensemble_stops_at_once(tmp_path):
@@ -81,5 +94,5 @@ def test_a_pod_that_waits_for_an_ensemble_stops_at_once(tmp_path):
         kill "$PPID"
         exec >/dev/null 2>&1
         while [ -d "/proc/$PPID" ]; do sleep 0.1; done"""
-    assert second_pod(tmp_path, grevy) == ""
+    assert pod(tmp_path, grevy) == ""
     assert (tmp_path / "tmp/asked").read_text() == ""
