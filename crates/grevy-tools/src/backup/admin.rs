@@ -187,15 +187,16 @@ fn look_up(names: &[HostPort], patience: Duration) -> Result<Vec<Vec<SocketAddr>
 }
 
 /// Returns a `new` server for each address of a name. Without addresses, one server remains, whose requests tell what is wrong.
+/// One address each of IPv4 and IPv6 is one server, too.
 fn at_each(
     mut found: Vec<SocketAddr>,
     new: impl Fn() -> Result<AdminServer, Failure>,
 ) -> Result<Vec<AdminServer>, Failure> {
-    if found.is_empty() {
-        return Ok(vec![new()?]);
-    }
     found.sort_unstable();
     found.dedup();
+    if let [] | [SocketAddr::V4(_), SocketAddr::V6(_)] = found[..] {
+        return Ok(vec![new()?]);
+    }
     let at = |address: &SocketAddr| Ok(new()?.at(*address, found.len() > 1));
     found.iter().map(at).collect()
 }
@@ -243,6 +244,7 @@ fn collect(arriving: &Receiver<(usize, Answer)>, count: usize) -> Vec<Option<Ans
 }
 
 /// Whether a leader has answered, and most voters say that they are with it. No silent server can then be a newer leader.
+/// A server that runs alone is its own leader.
 fn has_certain_leader(answers: &[&Map<String, Value>]) -> bool {
     let number = |facts: &Map<String, Value>, key| facts.get(key).and_then(Value::as_u64);
     let term = |facts| number(facts, "leader_id").zip(number(facts, "epoch"));
@@ -250,14 +252,16 @@ fn has_certain_leader(answers: &[&Map<String, Value>]) -> bool {
     let mut leaders = answers
         .iter()
         .filter(|it| role_in(it) == Role::Leads && term(it).is_some());
-    leaders.any(|leader| {
-        let voters = answers
-            .iter()
-            .filter(|it| votes(it) && term(it) == term(leader));
-        // A server may answer at several addresses.
-        let ids: BTreeSet<_> = voters.filter_map(|it| number(it, "myid")).collect();
-        number(leader, "quorum_size").is_some_and(|all| 2 * ids.len() as u64 > all)
-    })
+    let is_alone = |facts: &&Map<String, Value>| facts.get("member") == Some(&Value::Bool(false));
+    answers.iter().any(is_alone)
+        || leaders.any(|leader| {
+            let voters = answers
+                .iter()
+                .filter(|it| votes(it) && term(it) == term(leader));
+            // A server may answer at several addresses.
+            let ids: BTreeSet<_> = voters.filter_map(|it| number(it, "myid")).collect();
+            number(leader, "quorum_size").is_some_and(|all| 2 * ids.len() as u64 > all)
+        })
 }
 
 /// Whether a server answers, and is not in read-only mode.
@@ -392,6 +396,19 @@ mod tests {
             let expected = json!({ "port": address.port(), "host": format!("Host: {name}") });
             assert_eq!(Value::Object(server.facts("ensemble").unwrap().1), expected);
         }
+    }
+
+    #[test]
+    fn a_name_with_one_address_of_each_family_is_one_server() {
+        let new = || AdminServer::new("zk:1".parse().unwrap(), None, None, GRACE);
+        let found = ["[::1]:1", "127.0.0.1:1"].map(|it| it.parse().unwrap());
+        assert_eq!(at_each(found.to_vec(), new).unwrap().len(), 1);
+    }
+
+    #[test]
+    fn no_other_answer_is_awaited_behind_that_of_a_standalone_server() {
+        let facts = json!({ "member": false });
+        assert!(has_certain_leader(&[facts.as_object().unwrap()]));
     }
 
     #[test]
