@@ -256,6 +256,7 @@ mod tests {
             Ok(at(7))
         };
         or_known(name(), late, ready(true)).await.unwrap();
+        assert!(known()[&name()].was_late);
         tokio::select! {
             biased;
             found = or_known(name(), pending(), ready(true)) => assert_eq!(found.unwrap(), at(7)),
