@@ -8,8 +8,8 @@ use super::{Peer, Role};
 use crate::common::RoleEnded;
 use crate::election::Vote;
 use crate::time::Time;
+use alloc::collections::BTreeSet;
 use alloc::format;
-use alloc::vec::Vec;
 use core::time::Duration;
 use grevy_proto::ServerId;
 use grevy_proto::election::{Notification, PeerState};
@@ -20,7 +20,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const CALLING_BACK: Duration = Duration::from_millis(500);
 
 /// A wait for Java servers.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(super) struct Asking {
     /// The time of the next question.
     pub next: Time,
@@ -28,6 +28,8 @@ pub(super) struct Asking {
     unanswered: Duration,
     /// The round in the first answer.
     round: Option<i64>,
+    /// The voters that have last told of no leader, or of another one.
+    elsewhere: BTreeSet<ServerId>,
 }
 
 impl Peer {
@@ -46,6 +48,7 @@ impl Peer {
             next: now + unanswered,
             unanswered,
             round: None,
+            elsewhere: BTreeSet::new(),
         });
     }
 
@@ -72,26 +75,42 @@ impl Peer {
         }
         asking.next = now + INTERVAL;
         asking.unanswered += INTERVAL;
-        for server in self.awaited_java_servers() {
+        // A Java server does not tell unasked that it has found the leader meanwhile.
+        let elsewhere = &asking.elsewhere & &self.common.java_voters;
+        for server in &elsewhere | &self.awaited_java_servers() {
             self.notify(server, PeerState::Looking, Vote::for_nobody(self.round));
         }
         Ok(())
     }
 
-    /// Gives the Java server that this one joins more time, if its message shows that the leader is still the same.
+    /// Gives the Java server that this one joins more time, if its message shows that the leader is still the same. There is
+    /// none while this server and those that are elsewhere are a quorum. These would have joined a leader with enough followers.
     pub(super) fn hear_answer(&mut self, now: Time, from: ServerId, said: &Notification) {
-        if let (Some(asking), Role::Learning(learner)) = (&mut self.asking, &mut self.role)
-            && learner.dials() == from
-            && said.state != PeerState::Looking
-            && said.leader == learner.leader
+        let (Some(asking), Role::Learning(learner)) = (&mut self.asking, &mut self.role) else {
+            return;
+        };
+        let common = &mut self.common;
+        if said.state == PeerState::Looking || said.leader != learner.leader {
+            asking
+                .elsewhere
+                .extend(common.is_voter(from).then_some(from));
+            return;
+        }
+        asking.elsewhere.remove(&from);
+        asking
+            .elsewhere
+            .retain(|it| common.connected.get(it) != Some(&false));
+        let is_free = |it| it == common.me || asking.elsewhere.contains(&it);
+        if learner.dials() == from
+            && !common.members.is_quorum(is_free)
             && said.round == *asking.round.get_or_insert(said.round)
         {
             asking.unanswered = INTERVAL;
-            learner.renew_patience(&mut self.common, now);
+            learner.renew_patience(common, now);
         }
     }
 
-    fn awaited_java_servers(&self) -> Vec<ServerId> {
+    fn awaited_java_servers(&self) -> BTreeSet<ServerId> {
         let is_awaited = |server: &ServerId| match &self.role {
             Role::Learning(learner) => !learner.serves() && learner.dials() == *server,
             Role::Leading(leader) => leader.misses_elector(*server),
@@ -112,10 +131,18 @@ mod tests {
     const LINK: LinkId = LinkId(1);
     const JAVA: ServerId = ServerId(2);
 
+    /// A server's state, and its leader or candidate.
+    type Answer = (PeerState, i64);
+
     /// Runs the peer for a minute, or until it looks for a leader. Each question gets the `answer`, if there is one.
     ///
     /// Returns the second in which the peer looked, or in which its silent connection would have ended.
-    fn gives_up(peer: &mut Peer, answer: Option<(PeerState, i64)>) -> Option<u64> {
+    fn gives_up(peer: &mut Peer, answer: Option<Answer>) -> Option<u64> {
+        gives_up_with(peer, |_| answer)
+    }
+
+    /// Like [`gives_up`], with an answer of its own for each server.
+    fn gives_up_with(peer: &mut Peer, answer: impl Fn(ServerId) -> Option<Answer>) -> Option<u64> {
         let (mut now, mut link_ends) = (Time(0), None);
         while now < Time(0) + Duration::from_secs(60) {
             while let Some(output) = peer.poll() {
@@ -124,7 +151,7 @@ mod tests {
                     Output::LinkTimeout { timeout, .. } => link_ends = Some(now + timeout),
                     Output::Notify { to, message } if message.leader == ServerId(i64::MIN) => {
                         assert_eq!((message.state, message.round), (PeerState::Looking, 1));
-                        if let Some((state, leader)) = answer {
+                        if let Some((state, leader)) = answer(to) {
                             peer.handle_notification(now, to, &says(state, leader, at(1, 7)));
                         }
                     }
@@ -191,6 +218,35 @@ mod tests {
             }
             let answer = Some((PeerState::Leading, JAVA.0));
             assert_eq!(gives_up(&mut peer, answer), expected);
+        }
+    }
+
+    #[test]
+    fn a_java_leader_is_left_while_a_quorum_is_without_it() {
+        use PeerState::{Following, Leading, Looking};
+        for (answer, is_connected, expected) in [
+            ((Looking, 3), true, 7),
+            ((Leading, 3), true, 7),
+            ((Following, JAVA.0), true, 40),
+            ((Looking, 3), false, 40),
+        ] {
+            let mut peer = dialling();
+            peer.link_dialled(Time(0), LINK);
+            peer.handle_notification(Time(0), ServerId(3), &says(Looking, 3, at(1, 7)));
+            peer.handle_peer(Time(0), ServerId(3), is_connected);
+            let answer = |to| {
+                Some(if to == JAVA {
+                    (Leading, JAVA.0)
+                } else {
+                    answer
+                })
+            };
+            // The first answer of the leader may come before that of the other voter.
+            let second = gives_up_with(&mut peer, answer).unwrap();
+            assert!(
+                (expected..=expected + 1).contains(&second),
+                "{second} {expected}"
+            );
         }
     }
 

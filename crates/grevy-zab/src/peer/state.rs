@@ -170,7 +170,7 @@ impl Peer {
 
     /// When [`Peer::handle_timeout`] is due next.
     pub fn next_timeout(&self) -> Option<Time> {
-        let times = [self.next_of_role(), self.asking.map(|it| it.next)];
+        let times = [self.next_of_role(), self.asking.as_ref().map(|it| it.next)];
         times.into_iter().flatten().min()
     }
 
