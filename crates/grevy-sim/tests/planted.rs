@@ -56,11 +56,7 @@ const ALONE: &[(Bug, &[&str])] = &[
     (Bug::ShowsHalves, &["P3", "P4", "P10"]),
 ];
 
-/// Bugs of ensembles. `tests/scenes.rs` finds [`Bug::VotesWithoutHistory`], [`Bug::OverlooksRivals`],
-/// [`Bug::MistakesHistories`], [`Bug::EndsWithoutAWord`], [`Bug::CountsTheRemoved`], [`Bug::CountsUnwritten`],
-/// [`Bug::ForgetsPauses`], [`Bug::OverlooksUnread`], [`Bug::ForgetsHandshakes`], [`Bug::EndsUnasked`], [`Bug::AwaitsWholePackets`],
-/// [`Bug::DeletesWhatItGivesUp`], [`Bug::GivesUpForEver`], [`Bug::ForgetsChangesMeanwhile`],
-/// [`Bug::RestoresAlone`], [`Bug::ForgetsRoutes`], [`Bug::ForgetsAges`], [`Bug::TrustsWrongLeader`], [`Bug::ForgetsToConfirm`] and [`Bug::TrustsItself`].
+/// Bugs of ensembles that need no scene. `tests/scenes.rs` finds the others.
 const ENSEMBLES: &[(Bug, &[&str])] = &[
     (Bug::AckBeforeSync, &["P27", "P28", "P30"]),
     (
@@ -309,6 +305,7 @@ fn every_bug_of_an_ensemble_is_found() {
         &Bug::ForgetsDeparture,
         &Bug::KeepsStranded,
         &Bug::TrustsOldDrafts,
+        &Bug::TrustsWrongLeader,
     ];
     assert_eq!(missing, elsewhere);
 }
