@@ -1,11 +1,14 @@
 """Rolling restarts that ask before each step whether the server may stop, as an orchestrator does."""
 
+import contextlib
 import json
+import socket
 import subprocess
 import threading
 import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
@@ -41,6 +44,25 @@ def may_stop(server) -> tuple[bool, str]:
         assert refusal.code == 503
         told = json.load(refusal)
         return told["mayStop"], told["reason"]
+
+
+def test_questions_that_are_given_up_beside_a_frozen_server_leave_few_threads(ensemble):
+    leader = ensemble.await_leader()
+    server = ensemble[leader]
+    if server.kind == "java":
+        pytest.skip("a Java server is not asked whether it may stop")
+    frozen = next(sid for sid in ensemble.ids if sid != leader)
+    threads = Path(f"/proc/{server.process.pid}/task")
+    before = len(list(threads.iterdir()))
+    ensemble.pause(frozen)
+    for _ in range(100):
+        with socket.create_connection(("127.0.0.1", int(server.config["admin.serverPort"]))) as sock:
+            sock.settimeout(0.01)
+            sock.sendall(b"GET /may-stop HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            with contextlib.suppress(TimeoutError):
+                sock.recv(1)
+    assert not may_stop(server)[0]
+    assert len(list(threads.iterdir())) < before + 10
 
 
 def test_a_server_may_stop_only_while_the_others_are_a_quorum(ensemble):

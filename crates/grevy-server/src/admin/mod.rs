@@ -71,6 +71,8 @@ struct Inner {
     connection_reports: reports::Reports,
     /// The line for answers with all metrics or with the load, which grow with quotas and paths.
     sums: Line,
+    /// The line for questions whether the server may stop. Each may wait seconds for others, with a thread and a socket for each.
+    stops: Line,
     /// The state of the API behind the page.
     desk: browse::Desk,
 }
@@ -91,6 +93,7 @@ impl Admin {
             reports: reports::Reports::default(),
             connection_reports: reports::Reports::default(),
             sums: Line::new(1),
+            stops: Line::new(2),
             desk: browse::Desk::new(workers),
             parts,
         }))
