@@ -1,5 +1,6 @@
 """Heavy conditions: kill -9 under load, thousands of clients at once, and clients that disappear."""
 
+import contextlib
 import json
 import os
 import random
@@ -156,6 +157,65 @@ def test_clients_leave_files_for_the_log(new_server):
         wire.ok(Op.CREATE, records.create("/b"))
     with Wire(server.port) as wire:
         wire.connect()
+
+
+def with_http_ports(new_server, files: int):
+    """Starts a server that may open so many files, with ports for the admin server and for Prometheus."""
+    config = {
+        "admin.enableServer": "true",
+        "admin.serverPort": str(free_port()),
+        "metricsProvider.className": "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider",
+        "metricsProvider.httpPort": str(free_port()),
+    }
+    server = new_server(kind="grevy", config=config, properties={"zookeeper.snapCount": "10"})
+    server.preexec = lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
+    server.start()
+    return server
+
+
+def test_leaked_connections_at_all_ports_leave_files_for_the_log(new_server):
+    server = with_http_ports(new_server, files=256)
+    with Wire(server.port) as wire, contextlib.ExitStack() as stack:
+        wire.connect()
+
+        def leak(port, count):
+            address = ("127.0.0.1", int(port))
+            return [stack.enter_context(socket.create_connection(address, timeout=60)) for _ in range(count)]
+
+        assert leak(server.port, 140)[-1].recv(1) == b""
+        for key in ["admin.serverPort", "metricsProvider.httpPort"]:
+            leak(server.config[key], 64)
+        for number in range(500):
+            wire.ok(Op.CREATE, records.create(f"/a{number}"))
+    assert "Too many open files" not in server.log.read_text()
+
+
+def test_the_limit_of_open_files_is_near_before_clients_are_refused(new_server):
+    server = with_http_ports(new_server, files=256)
+    url = f"http://127.0.0.1:{server.config['admin.serverPort']}/metrics"
+
+    def is_near():
+        with urllib.request.urlopen(url, timeout=10) as answer:
+            return b'limit_is_near{key="open_files"} 1' in answer.read()
+
+    assert not is_near()
+    with contextlib.ExitStack() as stack:
+        for _ in range(110):
+            stack.enter_context(Wire(server.port)).connect()
+        assert is_near()
+
+
+def test_a_member_without_free_files_blames_neither_its_peers_nor_its_disk(new_ensemble):
+    ensemble = new_ensemble("grevy", "grevy", "grevy", properties={"zookeeper.snapCount": "10"}).start_led_by(3)
+    with Wire(ensemble.port(3)) as wire:
+        wire.connect()
+        resource.prlimit(ensemble[2].process.pid, resource.RLIMIT_NOFILE, (3, 3))
+        for number in range(50):
+            wire.ok(Op.CREATE, records.create(f"/a{number}"))
+    ensemble[2].await_log("raise the limit of open files (LimitNOFILE, ulimit -n), and the server restarts by itself")
+    resource.prlimit(ensemble[3].process.pid, resource.RLIMIT_NOFILE, (3, 3))
+    ensemble.kill(1)
+    ensemble[3].await_log("; on this server, raise the limit of open files")
 
 
 @pytest.mark.alone

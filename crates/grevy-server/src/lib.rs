@@ -18,6 +18,7 @@ pub mod load;
 pub mod lost;
 pub mod metrics;
 pub mod neighbours;
+mod open_files;
 pub mod parts;
 pub mod peers;
 mod printable;

@@ -3,10 +3,9 @@
 //! A small container may see all processors of a large machine. Each thread keeps buffers, and each worker has open files.
 
 use crate::metrics::process;
+use crate::open_files;
 use std::num::NonZero;
 
-/// Open files of one worker's runtime.
-pub(crate) const FILES_PER_WORKER: u64 = 4;
 /// Bytes of the server's memory for each worker. A worker keeps up to a twentieth of that in buffers.
 const MEMORY_PER_WORKER: u64 = 64 << 20;
 /// Most threads for long reads. A write waits for the slowest of the reads under way.
@@ -27,7 +26,7 @@ pub(crate) fn long_readers() -> usize {
 
 fn workers_within(processors: usize, memory: u64, files: u64) -> usize {
     // Workers take a sixteenth of the files at most.
-    let most = (memory / MEMORY_PER_WORKER).min(files / 16 / FILES_PER_WORKER);
+    let most = (memory / MEMORY_PER_WORKER).min(files / 16 / open_files::PER_WORKER);
     most.max(2).min(processors as u64) as usize
 }
 

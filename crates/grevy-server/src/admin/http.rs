@@ -2,8 +2,8 @@
 
 use super::tls::{Encryption, Protocol};
 use super::write_timeout::WriteTimeout;
-use crate::clients::refusals::Refusals;
-use crate::metrics::ServerMetrics;
+use crate::open_files::{self, OpenFiles};
+use crate::parts::Parts;
 use crate::sockets::canonical;
 use crate::stranger::http_answer;
 use crate::wire::Wire;
@@ -15,15 +15,13 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tracing::{debug, warn};
 
-/// Largest number of connections at a time. Idle ones are closed if more come.
-const CONNECTIONS: usize = 64;
 /// Most bytes of an answer that wait in each socket.
 const IN_SOCKET: u32 = 256 << 10;
 /// Time for which a new connection keeps its place in any case.
@@ -44,13 +42,8 @@ pub(super) struct Port {
 }
 
 /// Accepts connections until the task is dropped, which closes them. Returns at once without a
-/// port.
-pub(super) async fn run(
-    port: Option<Port>,
-    router: Router,
-    idle: Duration,
-    metrics: Arc<ServerMetrics>,
-) {
+/// port. Idle connections are closed if more come than the port has places.
+pub(super) async fn run(port: Option<Port>, router: Router, idle: Duration, parts: &Arc<Parts>) {
     let Some(Port {
         listener,
         encryption,
@@ -62,15 +55,12 @@ pub(super) async fn run(
         Ok(listener) => listener,
         Err(error) => return warn!("the admin server cannot start: {error}"),
     };
-    let places = Arc::new(Semaphore::new(CONNECTIONS));
+    let places = Arc::new(Semaphore::new(OpenFiles::allowed().at_each_port()));
     let crowded = watch::Sender::new(false);
-    let refusals = Arc::new(Refusals::default());
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
-        let accepted = listener.accept().await;
-        refusals.sum_up(Instant::now());
-        match accepted {
+        match listener.accept().await {
             Ok((stream, peer)) => {
                 let peer = canonical(peer);
                 crowded.send_replace(places.available_permits() == 0);
@@ -86,10 +76,9 @@ pub(super) async fn run(
                     idle,
                     crowded: crowded.subscribe(),
                 };
-                let (encryption, metrics) = (encryption.clone(), metrics.clone());
-                let refusals = refusals.clone();
+                let (encryption, parts) = (encryption.clone(), parts.clone());
                 connections.spawn(async move {
-                    if connection.prepare(encryption, &metrics, &refusals).await {
+                    if connection.prepare(encryption, &parts).await {
                         connection.serve().await;
                     }
                     drop(place);
@@ -97,9 +86,10 @@ pub(super) async fn run(
             }
             Err(error) => {
                 let line = format!(
-                    "the admin server cannot accept connections: {error}; raise the limit of open \
-                     files (LimitNOFILE, ulimit -n)"
+                    "the admin server cannot accept connections: {error}; {}",
+                    open_files::ADVICE
                 );
+                let refusals = &parts.serving.refusals;
                 refusals.tell(None, "the admin server cannot accept", line);
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
@@ -124,12 +114,7 @@ struct Connection {
 
 impl Connection {
     /// Sets up TLS if necessary. Returns whether requests may follow.
-    async fn prepare(
-        &mut self,
-        encryption: Option<Arc<Encryption>>,
-        metrics: &ServerMetrics,
-        refusals: &Refusals,
-    ) -> bool {
+    async fn prepare(&mut self, encryption: Option<Arc<Encryption>>, parts: &Parts) -> bool {
         let Some(encryption) = encryption else {
             return true;
         };
@@ -145,7 +130,7 @@ impl Connection {
                 true
             }
             Ok(Ok(Protocol::Plain)) => {
-                metrics.insecure_admin.add(1);
+                parts.metrics.insecure_admin.add(1);
                 true
             }
             Ok(Ok(Protocol::Refused)) => {
@@ -157,6 +142,7 @@ impl Connection {
             }
             Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
                 let line = format_args!("TLS with {peer} failed at the admin server: {error}");
+                let refusals = &parts.serving.refusals;
                 refusals.tell(Some(peer.ip()), "TLS failed at the admin server", line);
                 false
             }

@@ -162,23 +162,12 @@ impl Endpoints {
         let idle = server.map_or(METRICS_IDLE_TIMEOUT, |server| server.idle_timeout);
         let metrics = Router::new().route("/metrics", get(metrics));
         let metrics = metrics.with_state(admin.clone());
-        let counters = || parts.metrics.clone();
         tokio::join!(
             keep_fresh(&self.admin, "the admin server"),
             keep_fresh(&self.secure_metrics, "Prometheus"),
-            http::run(self.admin, router(admin), idle, counters()),
-            http::run(
-                self.metrics,
-                metrics.clone(),
-                METRICS_IDLE_TIMEOUT,
-                counters()
-            ),
-            http::run(
-                self.secure_metrics,
-                metrics,
-                METRICS_IDLE_TIMEOUT,
-                counters()
-            ),
+            http::run(self.admin, router(admin), idle, &parts),
+            http::run(self.metrics, metrics.clone(), METRICS_IDLE_TIMEOUT, &parts),
+            http::run(self.secure_metrics, metrics, METRICS_IDLE_TIMEOUT, &parts),
         );
     }
 }

@@ -7,8 +7,7 @@ use super::client::Protocol;
 use super::shared::Shared;
 use super::word::{Parsed, Word};
 use super::workers::Accepted;
-use crate::threads::FILES_PER_WORKER;
-use rustix::process::{Resource, getrlimit};
+use crate::open_files::OpenFiles;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -19,9 +18,6 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::JoinSet;
 use tracing::info;
 
-/// Open files reserved for the log, snapshots, other servers and the admin server. If the log
-/// cannot open its next file, the server fails.
-const NOT_FOR_CLIENTS: u64 = 256;
 /// Connections by which words may exceed each limit.
 const FOR_WORDS: usize = 8;
 /// Most connections beyond a limit whose first bytes one listening socket waits for.
@@ -62,7 +58,7 @@ impl Entrance {
         is_linearizable: bool,
     ) -> Self {
         let door = Door {
-            room: room_for_clients(getrlimit(Resource::Nofile).current, workers.len()),
+            room: OpenFiles::allowed().for_clients(&shared.config, workers.len()),
             shared,
             workers,
             turn: AtomicUsize::new(0),
@@ -180,29 +176,5 @@ async fn sends_word(stream: &TcpStream) -> bool {
     match tokio::time::timeout(PATIENCE, stream.peek(&mut first)).await {
         Ok(Ok(len)) => matches!(Word::parse(&first[..len], |_| true), Parsed::Word(_)),
         _ => false,
-    }
-}
-
-/// Number of clients for which there is room in a process that may open `files`, and has so many `workers`.
-fn room_for_clients(files: Option<u64>, workers: usize) -> usize {
-    let Some(files) = files else {
-        return usize::MAX;
-    };
-    // The reserve includes the files of the first two workers.
-    let reserved = NOT_FOR_CLIENTS + workers.saturating_sub(2) as u64 * FILES_PER_WORKER;
-    let room = files - reserved.min(files / 2);
-    usize::try_from(room).unwrap_or(usize::MAX)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn clients_leave_files_to_the_rest_of_the_server() {
-        assert_eq!(room_for_clients(None, 2), usize::MAX);
-        assert_eq!(room_for_clients(Some(4096), 2), 4096 - 256);
-        assert_eq!(room_for_clients(Some(4096), 62), 4096 - 256 - 240);
-        assert_eq!(room_for_clients(Some(100), 2), 50);
     }
 }

@@ -4,6 +4,7 @@ use crate::clients::client::Protocol;
 use crate::clients::entrance::Entrance;
 use crate::clients::shared::Shared;
 use crate::clients::workers::Accepted;
+use crate::open_files;
 use crate::sockets::{canonical, everywhere, is_about_one_connection, open};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use socket2::Socket;
@@ -74,10 +75,7 @@ pub async fn run(
             Err(error) => {
                 // Usually, no file descriptors are left. Waiting clients are served when some are
                 // free.
-                let line = format!(
-                    "cannot accept connections: {error}; raise the limit of open files \
-                     (LimitNOFILE, ulimit -n)"
-                );
+                let line = format!("cannot accept connections: {error}; {}", open_files::ADVICE);
                 shared.refusals.tell(None, "cannot accept", line);
                 tokio::time::sleep(std::time::Duration::from_millis(100)).await;
             }

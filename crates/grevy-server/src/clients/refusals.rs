@@ -1,4 +1,4 @@
-//! Log lines about connections that the client port refuses. One address may cause thousands. The
+//! Log lines about connections that the ports for clients and for HTTP refuse. One address may cause thousands. The
 //! first is logged at once, the others are counted and summed up once a minute.
 
 use parking_lot::Mutex;

@@ -3,8 +3,10 @@
 use super::disk_looks::Looks;
 use crate::clients::client::footprint::IDLE;
 use crate::metrics::process::{self, Usage};
+use crate::open_files::OpenFiles;
 use crate::parts::Parts;
 use crate::printable::printable;
+use crate::threads;
 use grevy_node::Watches as _;
 use grevy_tls::Tls;
 use std::collections::BTreeMap;
@@ -105,7 +107,11 @@ pub fn all(parts: &Parts) -> Vec<Limit> {
     let usage = Usage::now();
     let (files, most_files) = (process::open_files(), process::max_open_files());
     if let (Ok(files), Ok(most)) = (u64::try_from(files), u64::try_from(most_files)) {
-        let limit = Limit::new("open_files", files, most, "files and connections");
+        let mut limit = Limit::new("open_files", files, most, "files and connections");
+        // Clients are refused long before all files are open.
+        let room = OpenFiles::allowed().for_clients(&parts.config, threads::workers());
+        limit.is_near |=
+            parts.serving.clients.present() as u64 >= (room as u64).saturating_mul(NEAR) / 100;
         limits.push(limit.advise("raise the limit (ulimit -n, LimitNOFILE)"));
     }
     limits.extend(connections(parts));

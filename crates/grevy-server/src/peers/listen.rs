@@ -1,6 +1,7 @@
 //! Accepts connections from other servers.
 
 use super::complaints::Complaints;
+use crate::open_files::{self, OpenFiles};
 use crate::sockets;
 use std::collections::VecDeque;
 use std::future::Future;
@@ -11,12 +12,9 @@ use tokio::net::TcpStream;
 use tokio::task::{AbortHandle, JoinSet};
 use tracing::warn;
 
-/// Most connections whose server has not identified itself yet. One more ends the oldest: real
-/// servers identify themselves long before.
-const MAX_NEWCOMERS: usize = 64;
-
 /// Accepts connections until the task is dropped. `serve` handles each until the other end is
-/// known. These tasks end with this one.
+/// known. These tasks end with this one. Too many unknown connections end the oldest one, because
+/// real servers identify themselves long before.
 pub async fn accept<F>(
     listener: TcpListener,
     complaints: Arc<Complaints>,
@@ -31,6 +29,7 @@ pub async fn accept<F>(
             return;
         }
     };
+    let most = OpenFiles::allowed().at_each_port();
     let mut serving = JoinSet::new();
     let mut newcomers: VecDeque<AbortHandle> = VecDeque::new();
     loop {
@@ -39,12 +38,12 @@ pub async fn accept<F>(
                 Ok((stream, peer)) => {
                     let peer = sockets::canonical(peer);
                     newcomers.retain(|newcomer| !newcomer.is_finished());
-                    if newcomers.len() >= MAX_NEWCOMERS
+                    if newcomers.len() >= most
                         && let Some(oldest) = newcomers.pop_front()
                     {
                         oldest.abort();
                         complaints.warn(format_args!(
-                            "closing the oldest of {MAX_NEWCOMERS} connections that do not say \
+                            "closing the oldest of {most} connections that do not say \
                              which server they are from; the newest is from {peer}"
                         ));
                     }
@@ -53,8 +52,8 @@ pub async fn accept<F>(
                 Err(error) if sockets::is_about_one_connection(&error) => {}
                 Err(error) => {
                     complaints.warn(format_args!(
-                        "cannot accept connections of other servers: {error}; raise the limit of \
-                         open files"
+                        "cannot accept connections of other servers: {error}; {}",
+                        open_files::ADVICE
                     ));
                     tokio::time::sleep(Duration::from_millis(100)).await;
                 }

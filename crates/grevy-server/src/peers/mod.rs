@@ -11,6 +11,7 @@ pub mod reach;
 pub mod roster;
 pub mod secure;
 
+use crate::open_files;
 use crate::storage::arrived::Arrived;
 use crate::storage::log_queue::Received;
 use crate::tree_lock::TreeLock;
@@ -21,6 +22,7 @@ use grevy_zab::LinkId;
 use listening::ListenAddress;
 use quorum::Dial;
 use roster::RosterEntry;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -120,5 +122,22 @@ pub trait Events: Send + Sync {
     }
 }
 
-/// The end of a line about a connection that may have failed because of this server's own pause.
-const OWN_PAUSE: &str = "; this server stood still meanwhile";
+/// The end of a line about a connection that may have failed because of this server's own pause. Empty without a pause.
+fn own_pause(events: &dyn Events) -> &'static str {
+    match events.has_just_stood_still() {
+        true => "; this server stood still meanwhile",
+        false => "",
+    }
+}
+
+/// Returns the end of a line about a failed attempt to connect. `guess` is for cases in which nothing is wrong here.
+fn advice_after_dialling(error: &io::Error, events: &dyn Events, guess: &str) -> String {
+    let pause = own_pause(events);
+    if open_files::are_used_up() {
+        format!("; on this server, {}", open_files::ADVICE)
+    } else if secure::is_insecure(error) || !pause.is_empty() {
+        pause.to_owned()
+    } else {
+        format!("; {guess}")
+    }
+}

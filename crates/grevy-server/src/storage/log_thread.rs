@@ -6,6 +6,7 @@ mod rewrite;
 
 use crate::budget::Budget;
 use crate::config::Config;
+use crate::open_files;
 use crate::storage::config_files::ConfigFiles;
 use crate::storage::copies;
 use crate::storage::deleted::{self, Lookout};
@@ -206,8 +207,13 @@ fn give_up(shared: &Shared, failure: &Failure) {
         false => String::new(),
     };
     let repair = match failure {
-        Failure::Rewrite(error) if !error.concerns_disk() => "",
-        _ => "free space or repair the disk, and ",
+        Failure::Rewrite(error) if !error.concerns_disk() => String::new(),
+        Failure::Log(LogError::Disk(error)) | Failure::Epoch(EpochError::Disk(error))
+            if open_files::is_refusal(&error.cause) =>
+        {
+            format!("{}, and ", open_files::ADVICE)
+        }
+        _ => "free space or repair the disk, and ".to_owned(),
     };
     let why = format!("{failure}; {repair}the server restarts by itself{copies}");
     match failure.is_full() {

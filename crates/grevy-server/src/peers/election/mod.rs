@@ -153,6 +153,7 @@ impl Context {
             Err(error) => Err(error),
         };
         if let Err(why) = refused {
+            let why = format!("{why}{}", super::own_pause(&*self.events));
             self.complaints.refused(address, "election port", why);
         }
     }

@@ -11,7 +11,7 @@ use super::rivals::Rivals;
 use super::stream::{self, Connection};
 use super::{Context, hello};
 use crate::peers::connect::NoNameServer;
-use crate::peers::{reach, secure};
+use crate::peers::{advice_after_dialling, reach, secure};
 use crate::sockets;
 use grevy_proto::HostPort;
 use grevy_proto::ServerId;
@@ -423,11 +423,8 @@ impl Peer {
 
     fn unreachable(&self, context: &Context, pauses: &mut Pauses, error: &io::Error) {
         if pauses.takes_line(Instant::now().into_std()) {
-            let advice = match secure::is_insecure(error) {
-                true => "",
-                false if context.events.has_just_stood_still() => crate::peers::OWN_PAUSE,
-                false => "; is it running, and is that address right?",
-            };
+            let guess = "is it running, and is that address right?";
+            let advice = advice_after_dialling(error, &*context.events, guess);
             warn!(
                 "cannot reach the election port of server {}: {error}{advice}",
                 self.server.0

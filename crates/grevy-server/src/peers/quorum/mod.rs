@@ -19,7 +19,7 @@ use super::complaints::Complaints;
 use super::connect;
 use super::listen;
 use super::reach::Addresses;
-use super::secure::{self, Security};
+use super::secure::Security;
 use super::{Events, LearnerPort, Settings};
 use crate::stranger::Stranger;
 use crate::wire::Wire;
@@ -118,7 +118,10 @@ impl QuorumPort {
                 let (link, reader) = self.links.add(wire, address, false, first);
                 tokio::spawn(self.task(link, Some(port), received).run(reader));
             }
-            Err(why) => self.complaints.refused(address, port.name(), why),
+            Err(why) => {
+                let why = format!("{why}{}", super::own_pause(&*self.events));
+                self.complaints.refused(address, port.name(), why);
+            }
         }
     }
 
@@ -136,15 +139,8 @@ impl QuorumPort {
                 }
                 Err(error) => {
                     let server = dial.leader.0;
-                    let advice = match secure::is_insecure(&error) {
-                        true => String::new(),
-                        false if quorum.events.has_just_stood_still() => {
-                            super::OWN_PAUSE.to_owned()
-                        }
-                        false => {
-                            format!("; is that address right in its server.{server} line here?")
-                        }
-                    };
+                    let guess = format!("is that address right in its server.{server} line here?");
+                    let advice = super::advice_after_dialling(&error, &*quorum.events, &guess);
                     tracing::warn!(
                         "cannot reach the {} of server {server}: {error}{advice}",
                         dial.port.name()

@@ -74,10 +74,7 @@ impl Task {
             let insecure = explain_end(&ended);
             let is_refused = insecure.is_some();
             let why = insecure.unwrap_or_else(|| ended.to_string());
-            let cause = match self.events.has_just_stood_still() {
-                true => crate::peers::OWN_PAUSE,
-                false => "",
-            };
+            let cause = crate::peers::own_pause(&*self.events);
             let address = link.address();
             info!("quorum connection with {address} ended: {why}{cause}");
             match is_refused {

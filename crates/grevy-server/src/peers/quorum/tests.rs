@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::config::Config;
+use crate::peers::secure;
 use crate::storage::log_queue::Received;
 use crate::storage::options;
 use grevy_proto::HostPort;
