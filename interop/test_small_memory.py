@@ -91,6 +91,22 @@ def test_sockets_of_clients_that_do_not_read_stay_within_the_bound(server):
         wait_until(lambda: percent_of_bound(server) == 0, "the memory is free")
 
 
+def test_clients_keep_no_buffer_of_a_large_write_while_their_answers_wait(server):
+    gets = request(Op.GET_DATA, records.path_and_watch("/value")) * 12
+    with connected(server.port) as other, crowd_of(8, server.port) as crowd:
+        other.ok(Op.CREATE, records.create("/value", VALUE))
+        for sock in crowd.sockets():
+            sock.settimeout(60)
+            sock.sendall(request(Op.SET_DATA, SET_LARGE) + gets)
+            assert sock.recv(1, socket.MSG_PEEK)
+
+        def counted():
+            return int(fourletter.fields(server.ask("mntr"), "\t")["zk_unread_answers_memory_used_bytes"])
+
+        wait_until(lambda: counted() < 4 * MIB, "only the value waits, which all share")
+        assert sum(len(payload) > len(VALUE) for payload in crowd.receive_all(each=13)) == 8 * 12
+
+
 def test_long_unfinished_tls_handshakes_stay_within_the_bound(new_server, tmp_path):
     raise_file_limit(2300)
     port = free_port()

@@ -379,6 +379,9 @@ impl Serve {
                 if has_room {
                     // Others need not wait until this client reads.
                     self.client.shared.clients.let_in();
+                }
+                // The buffer of an earlier long request would count against a client that reads.
+                if self.shrink() || has_room {
                     self.account();
                 }
                 if reason.is_some() && !self.is_ending {

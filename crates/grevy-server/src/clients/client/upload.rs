@@ -3,6 +3,7 @@
 
 use super::frames::unfinished;
 use super::{Client, Serve, Wire};
+use crate::clients::backlog::LARGE_OUTPUT;
 use crate::clients::uploads::{Kind, Upload};
 use grevy_node::Time;
 use std::io;
@@ -56,8 +57,8 @@ impl Serve {
         let Some((kind, upload)) = self.unfinished().filter(needs_pass) else {
             return Poll::Ready(Ok(()));
         };
-        // A read must hold no pass while it waits for its client's writes. The next turn parks the connection.
-        if kind == Kind::Read && client.wire().conn.wait_for_answers() {
+        // The next turn parks the connection.
+        if client.waits_for_answers_first(kind) {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
@@ -79,6 +80,18 @@ impl Serve {
 }
 
 impl Client {
+    /// Whether a request that needs a pass must wait until the earlier ones are answered. If so, makes it wait.
+    ///
+    /// A read must hold no pass while it waits for its client's writes. A write loses its pass when long answers fill the socket,
+    /// and its received part would then stay beside those of the next senders.
+    fn waits_for_answers_first(&self, kind: Kind) -> bool {
+        let mut wire = self.wire();
+        let may_lose_pass = wire.upload.is_none()
+            && wire.conn.bytes_expected() > LARGE_OUTPUT
+            && self.shared.backlog.is_short();
+        (kind == Kind::Read || may_lose_pass) && wire.conn.wait_for_answers()
+    }
+
     /// Notes the size of the task's buffer, in bytes. Only the task calls this.
     #[inline]
     pub(super) fn count_buffer(&self, size: usize) {
