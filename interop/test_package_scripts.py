@@ -3,6 +3,8 @@
 import re
 import subprocess
 
+import pytest
+
 from harness.paths import REPOSITORY
 
 
@@ -51,14 +53,14 @@ def test_the_unit_takes_the_defaults_of_debian(tmp_path):
     assert "start-foreground /my/a.cfg " in told and "-Da=1" in told
 
 
-def pod(root, grevy: str, name: str = "zk-1") -> str:
-    """Runs a pod without data. `grevy` is the script of that program's stand-in."""
+def pod(root, grevy: str, name: str = "zk-1", curl: str = "") -> str:
+    """Runs a pod without data. `grevy` and `curl` are the scripts of these programs' stand-ins."""
     programs = "usr/share/zookeeper/bin"
     files = {
         "tmp/replicas": "3",
         f"{programs}/hostname": f"#!/bin/sh\necho {name}\n",
-        f"{programs}/getent": "#!/bin/sh\necho 127.0.0.1\n",
-        f"{programs}/curl": "#!/bin/sh\n",
+        f"{programs}/getent": "#!/bin/sh\necho 127.0.0.1 STREAM\n",
+        f"{programs}/curl": f"#!/bin/sh\n{curl}\n",
         f"{programs}/grevy": f"#!/bin/sh\n{grevy}\n",
     }
     replicas = f"{root}/tmp/replicas"
@@ -77,14 +79,19 @@ def test_a_pod_gives_slow_name_servers_more_time_and_tells_the_error(tmp_path):
     assert "to join it: no answer within 2000 ms\n" in told and "start-foreground" in told
 
 
-def test_the_first_pod_keeps_looking_for_data_at_short_intervals(tmp_path):
+@pytest.mark.parametrize(
+    "shown, expected",
+    [("", [2000, 2000, 2000]), ("0x100000005", [2000, 4000, 8000])],
+    ids=["no other has data", "another has data"],
+)
+def test_the_first_pod_looks_for_data_at_short_intervals_until_it_sees_some(tmp_path, shown, expected):
     grevy = """[ "$1" = members ] || exit 0
         echo "$3" >>/tmp/timeouts
         if [ "$(wc -l </tmp/timeouts)" = 3 ]; then echo 'server.1=zk-0.peers:1:2:participant;3'; exit; fi
         echo "grevy: no answer within $3 ms" >&2
         exit 6"""
-    pod(tmp_path, grevy, name="zk-0")
-    assert (tmp_path / "tmp/timeouts").read_text().split() == ["2000"] * 3
+    pod(tmp_path, grevy, name="zk-0", curl=f"""echo '"last_zxid": "{shown}"'""")
+    assert [int(it) for it in (tmp_path / "tmp/timeouts").read_text().split()] == expected
 
 
 def test_a_pod_that_waits_for_an_ensemble_stops_at_once(tmp_path):
