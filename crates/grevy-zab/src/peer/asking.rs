@@ -5,7 +5,7 @@
 //! a busy leader from a frozen one, and show that an elector has gone to another leader.
 
 use super::{Peer, Role};
-use crate::common::RoleEnded;
+use crate::common::{Common, RoleEnded};
 use crate::election::Vote;
 use crate::time::Time;
 use alloc::collections::BTreeSet;
@@ -30,6 +30,14 @@ pub(super) struct Asking {
     round: Option<i64>,
     /// The voters that have last told of no leader, or of another one.
     elsewhere: BTreeSet<ServerId>,
+}
+
+impl Asking {
+    /// Whether this server could elect another leader, together with the voters that are elsewhere.
+    fn has_quorum_elsewhere(&self, common: &Common) -> bool {
+        let is_free = |it| it == common.me || self.elsewhere.contains(&it);
+        common.members.is_quorum(is_free)
+    }
 }
 
 impl Peer {
@@ -75,8 +83,12 @@ impl Peer {
         }
         asking.next = now + INTERVAL;
         asking.unanswered += INTERVAL;
-        // A Java server does not tell unasked that it has found the leader meanwhile.
-        let elsewhere = &asking.elsewhere & &self.common.java_voters;
+        // A Java server does not tell unasked that it has found the leader meanwhile. Questions keep
+        // it from repeating its vote, so it gets them only if its answer matters.
+        let elsewhere = match asking.has_quorum_elsewhere(&self.common) {
+            true => &asking.elsewhere & &self.common.java_voters,
+            false => BTreeSet::new(),
+        };
         for server in &elsewhere | &self.awaited_java_servers() {
             self.notify(server, PeerState::Looking, Vote::for_nobody(self.round));
         }
@@ -100,9 +112,8 @@ impl Peer {
         asking
             .elsewhere
             .retain(|it| common.connected.get(it) != Some(&false));
-        let is_free = |it| it == common.me || asking.elsewhere.contains(&it);
         if learner.dials() == from
-            && !common.members.is_quorum(is_free)
+            && !asking.has_quorum_elsewhere(common)
             && said.round == *asking.round.get_or_insert(said.round)
         {
             asking.unanswered = INTERVAL;
@@ -124,8 +135,10 @@ impl Peer {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::membership::{EnsembleMembers, Memberships};
     use crate::output::{LinkId, Output, Part};
     use crate::testing::{at, elected, follower, introduce, member, outputs, save, says};
+    use alloc::string::String;
     use grevy_proto::quorum::Packet;
 
     const LINK: LinkId = LinkId(1);
@@ -248,6 +261,23 @@ mod tests {
                 "{second} {expected}"
             );
         }
+    }
+
+    #[test]
+    fn a_looking_java_voter_is_asked_nothing_while_no_quorum_is_without_the_leader() {
+        let mut peer = dialling();
+        let five: String = (1..=5)
+            .map(|id| format!("server.{id}=a{id}:1:2\n"))
+            .collect();
+        peer.common.members = Memberships::new(EnsembleMembers::parse(&five).unwrap());
+        peer.link_dialled(Time(0), LINK);
+        let looks = says(PeerState::Looking, 3, at(1, 7));
+        peer.handle_notification(Time(0), ServerId(3), &looks);
+        let answer = |to| {
+            assert_eq!(to, JAVA);
+            Some((PeerState::Leading, JAVA.0))
+        };
+        assert_eq!(gives_up_with(&mut peer, answer), Some(40));
     }
 
     #[test]
