@@ -28,7 +28,7 @@ pub(super) async fn ready(State(admin): State<Admin>) -> Response {
 /// Handles `/may-stop`. Answers 503 if too few servers would be left without this one.
 pub(super) async fn may_stop(State(admin): State<Admin>) -> Response {
     let parts = admin.parts().clone();
-    match admin.0.stops.run(move || stop::may_stop(&parts)).await {
+    match admin.0.may_stop.run(move || stop::may_stop(&parts)).await {
         Ok(()) => reply::json(StatusCode::OK, &json!({ "mayStop": true })),
         Err(obstacle) => {
             let (missing, behind) = match &obstacle {

@@ -21,6 +21,7 @@ mod rate_limit;
 mod reply;
 mod reports;
 mod restore;
+mod shared_check;
 mod shed;
 mod snapshot;
 mod tls;
@@ -32,6 +33,7 @@ use crate::certificates;
 use crate::clients::port;
 use crate::clients::workers::Accepted;
 use crate::config::{AdminTls, Config, Listen, Metrics, PrometheusPorts};
+use crate::neighbours::stop::Obstacle;
 use crate::parts::Parts;
 use crate::sockets;
 use axum::Router;
@@ -45,6 +47,7 @@ pub use command::{COMMANDS, Command};
 use http::Port;
 use line::Line;
 use rate_limit::RateLimiter;
+use shared_check::SharedCheck;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -71,8 +74,8 @@ struct Inner {
     connection_reports: reports::Reports,
     /// The line for answers with all metrics or with the load, which grow with quotas and paths.
     sums: Line,
-    /// The line for questions whether the server may stop. Each may wait seconds for others, with a thread and a socket for each.
-    stops: Line,
+    /// Whether the server may stop. The check can wait seconds for other servers, with a thread and a socket for each.
+    may_stop: SharedCheck<Result<(), Obstacle>>,
     /// The state of the API behind the page.
     desk: browse::Desk,
 }
@@ -93,7 +96,7 @@ impl Admin {
             reports: reports::Reports::default(),
             connection_reports: reports::Reports::default(),
             sums: Line::new(1),
-            stops: Line::new(2),
+            may_stop: SharedCheck::new(),
             desk: browse::Desk::new(workers),
             parts,
         }))
