@@ -18,8 +18,10 @@ const OWN: u64 = 128;
 const NEEDED: u64 = 64;
 /// Least and most connections at a port that is not for clients, apart from those of known servers.
 const AT_PORT: (u64, u64) = (4, 64);
-/// Number of such ports at a server that has each kind: three for HTTP, and three for other servers.
-const ALL_PORTS: u64 = 6;
+/// Number of such ports at a member. All its ports for learners count as one, and so do all for elections.
+const MEMBER_PORTS: usize = 2;
+/// Most such ports, with three for HTTP.
+const ALL_PORTS: u64 = 3 + MEMBER_PORTS as u64;
 /// Number of such ports that have room in any case.
 const LEAST_PORTS: u64 = 2;
 
@@ -41,7 +43,8 @@ impl OpenFiles {
 
     /// The number of clients that have room beside the server's other ports, and so many `workers`.
     pub fn for_clients(self, config: &Config, workers: usize) -> usize {
-        self.beside(http_ports(config) + config.ports_for_servers(), workers)
+        let for_servers = config.member.as_ref().map_or(0, |_| MEMBER_PORTS);
+        self.beside(http_ports(config) + for_servers, workers)
     }
 
     fn beside(self, ports: usize, workers: usize) -> usize {
@@ -81,7 +84,7 @@ mod tests {
     fn clients_leave_files_to_the_rest_of_the_server() {
         assert_eq!(OpenFiles(4096).beside(1, 2), 4096 - 256);
         assert_eq!(OpenFiles(4096).beside(1, 62), 4096 - 256 - 240);
-        assert_eq!(OpenFiles(4096).beside(6, 2), 4096 - 512);
+        assert_eq!(OpenFiles(4096).beside(5, 2), 4096 - 448);
         assert_eq!(OpenFiles(100).beside(1, 2), 50);
     }
 
@@ -102,6 +105,6 @@ mod tests {
     #[test]
     fn only_a_low_limit_takes_places_from_the_ports() {
         let places = [64, 256, 1024, u64::MAX].map(|files| OpenFiles(files).at_each_port());
-        assert_eq!(places, [4, 10, 64, 64]);
+        assert_eq!(places, [4, 12, 64, 64]);
     }
 }

@@ -1,7 +1,6 @@
 //! Checks that clients and the admin server have ports that this server does not use for other
 //! servers.
 
-use super::Config;
 use super::administration::Administration;
 use super::clients::Clients;
 use super::endpoint::Listen;
@@ -59,14 +58,6 @@ pub(super) fn check(
             server.listen.port
         );
         reader.warn("admin.serverPort", text);
-    }
-}
-
-impl Config {
-    /// The number of ports at which this server listens for other servers.
-    pub(crate) fn ports_for_servers(&self) -> usize {
-        let member = self.member.as_ref();
-        member.map_or(0, |member| taken(member, &self.ensemble).len())
     }
 }
 

@@ -20,6 +20,7 @@ use super::line::Line;
 use super::tls::Shown;
 use super::{Admin, apart, auth, guard, reply};
 use crate::clients::workers::Accepted;
+use crate::open_files::OpenFiles;
 use crate::parts::Parts;
 use axum::Router;
 use axum::extract::{FromRequestParts, State};
@@ -49,7 +50,7 @@ const ASKING: usize = 8;
 const EXPORTS: usize = 2;
 /// Time for which the answers of other servers are used again.
 const FRESH: Duration = Duration::from_secs(5);
-/// Visitors that may hear of changes at the same time. Each takes a connection of the admin server.
+/// Visitors that may hear of changes at the same time. Each takes a connection of the admin server, and all take a third at most.
 const WATCHERS: usize = 16;
 
 /// The state that the handlers share.
@@ -82,7 +83,9 @@ impl Desk {
             // All visitors wait for the same answers anyway.
             for_loads: Line::new(1),
             exports: Arc::new(Semaphore::new(EXPORTS)),
-            watchers: Arc::new(Semaphore::new(WATCHERS)),
+            watchers: Arc::new(Semaphore::new(
+                WATCHERS.min(OpenFiles::allowed().at_each_port() / 3),
+            )),
             owners: Latest::default(),
             loads: Latest::default(),
         }

@@ -50,6 +50,7 @@ struct Context {
     security: Arc<Security>,
     events: Arc<dyn Events>,
     complaints: Arc<Complaints>,
+    newcomers: Arc<listen::Newcomers>,
     roster: RwLock<Roster>,
     /// Addresses at which others can call back, also when no configuration has this server any
     /// more.
@@ -71,6 +72,7 @@ impl Election {
                 security,
                 events,
                 complaints: Arc::default(),
+                newcomers: Arc::default(),
                 roster: RwLock::default(),
                 own_addresses: RwLock::default(),
                 peers: Mutex::default(),
@@ -129,7 +131,8 @@ impl Election {
     pub async fn accept(self, listener: TcpListener) {
         let complaints = self.context.complaints.clone();
         let serve = |stream, address| self.context.clone().admit(stream, address);
-        listen::accept(listener, complaints, serve).await;
+        let newcomers = self.context.newcomers.clone();
+        listen::accept_among(listener, newcomers, complaints, serve).await;
     }
 
     /// Ends all connections.

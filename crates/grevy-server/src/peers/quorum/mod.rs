@@ -56,6 +56,7 @@ pub struct QuorumPort {
     links: Arc<Links>,
     snapshots: SnapshotSettings,
     complaints: Arc<Complaints>,
+    newcomers: Arc<listen::Newcomers>,
     /// The latest attempt to connect to a leader.
     dialling: Arc<Mutex<Option<AbortHandle>>>,
 }
@@ -89,6 +90,7 @@ impl QuorumPort {
             links,
             snapshots,
             complaints: Arc::default(),
+            newcomers: Arc::default(),
             dialling: Arc::default(),
         }
     }
@@ -97,7 +99,8 @@ impl QuorumPort {
     pub async fn accept(self, listener: TcpListener, port: LearnerPort) {
         let complaints = self.complaints.clone();
         let serve = |stream, address| self.clone().admit(stream, address, port);
-        listen::accept(listener, complaints, serve).await;
+        let newcomers = self.newcomers.clone();
+        listen::accept_among(listener, newcomers, complaints, serve).await;
     }
 
     /// Reports a connection only after a learner has introduced itself on it.
