@@ -202,6 +202,15 @@ impl OutputBuffer {
         self.earlier.as_deref().map_or(0, memory) + self.tail.capacity()
     }
 
+    /// Frees most of the unused memory behind a long tail, which grows by doubling. That may take a copy.
+    pub fn fit_tail(&mut self) {
+        let len = self.tail.len();
+        // Some memory stays, so that short replies do not cause one copy after another.
+        if len >= LONG_TAIL && self.tail.capacity() > len + len / 8 {
+            self.tail.shrink_to(len + len / 16);
+        }
+    }
+
     /// Whether there are long data of a znode, which need a [recount](Self::recount_data) from time to time.
     pub fn has_data(&self) -> bool {
         self.data_len() > 0

@@ -1,6 +1,7 @@
 //! Limits on the memory that one client can make a server use.
 
 use crate::world::World;
+use grevy_node::connection::OutputBuffer;
 use grevy_node::{ClientId, CloseReason, NodeConfig};
 use grevy_proto::multi::{MultiOp, encode_multi};
 use grevy_proto::request::{Auth, Read, SetAcl, WatchOf};
@@ -50,6 +51,29 @@ fn too_many_bytes_of_unanswered_requests_end_the_reading() {
     assert!(!world.is_receptive(client));
     world.sync();
     assert!(world.is_receptive(client));
+}
+
+#[test]
+fn fitted_long_answers_take_hardly_more_memory_than_their_length() {
+    let mut world = World::new();
+    let (writer, _) = world.connect();
+    world.create(writer, "/a", 0);
+    world.set(writer, "/a", &[0; 100_000]);
+    for number in 0..130 {
+        world.create(writer, &format!("/a/{number:01020}"), 0);
+    }
+    world.sync();
+    let [lister, reader] = [(); 2].map(|()| world.connect().0);
+    world.read(lister, OpCode::GetChildren2, "/a", false);
+    world.send(reader, OpCode::MultiRead, &MultiRead(3));
+    for client in [lister, reader] {
+        world.with_output(client, OutputBuffer::fit_tail);
+        let (memory, len) = world.with_output(client, |it| (it.memory(), it.len()));
+        assert!(
+            len > 100_000 && memory < len + len / 8,
+            "{memory} for {len}"
+        );
+    }
 }
 
 struct MultiRead(usize);

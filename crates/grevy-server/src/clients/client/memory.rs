@@ -195,6 +195,10 @@ impl Client {
 
     /// Counts the memory of output that waits for the client.
     pub fn account(&self, wire: &mut Wire) {
+        // Room is reserved by an answer's length. Larger buffers would take the admitted clients beyond the limit.
+        if self.shared.backlog.is_short() {
+            wire.conn.buffer().fit_tail();
+        }
         let encrypted = wire.tls.as_ref().map_or(0, |tls| tls.held());
         let bytes = match wire.has_output() {
             true => wire.conn.buffer().memory() + encrypted,
