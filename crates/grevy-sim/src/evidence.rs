@@ -67,6 +67,8 @@ pub struct Ledger {
     pub may_begin_anew: bool,
     /// Acknowledgements to each server since it last began to lead.
     pub acks: BTreeMap<usize, Acks>,
+    /// Transactions that a leader has committed with a quorum, until a server applies them.
+    pub decided: BTreeSet<i64>,
 }
 
 impl Ledger {

@@ -84,6 +84,13 @@ fn faults_at_single_steps_of_elections_lose_nothing_and_leave_a_bare_quorum_its_
 }
 
 #[test]
+fn an_only_voter_may_repeat_the_commit_with_which_its_predecessor_handed_over() {
+    let outcome = turmoil(751_774, None, false);
+    assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+    assert!(outcome.counts.of("bare quorums") > 0);
+}
+
+#[test]
 fn a_vote_without_history_is_seen_in_turmoil() {
     let bug = Some(Bug::VotesWithoutHistory);
     let mut found = (1..=200).flat_map(|seed| turmoil(seed, bug, false).violations);

@@ -7,7 +7,7 @@ use crate::net::LinkId;
 use crate::world::Context;
 use grevy_proto::ServerId;
 use grevy_proto::quorum::Packet;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Packets that a leader has sent and received since it began to lead.
 #[derive(Debug, Default)]
@@ -18,6 +18,8 @@ pub struct Acks {
     synchronised: BTreeMap<LinkId, i64>,
     /// The last zxid that each server has acknowledged.
     acknowledged: BTreeMap<usize, i64>,
+    /// The links on which the server has sent as a leader.
+    led: BTreeSet<LinkId>,
 }
 
 /// Begins a new record for a server that is about to lead.
@@ -44,6 +46,11 @@ pub fn sends(ctx: &mut Context, server: usize, link: LinkId, leads: bool, packet
     let Some(acks) = ctx.history.ledger.acks.get_mut(&server) else {
         return;
     };
+    if leads {
+        acks.led.insert(link);
+    }
+    // A leader that hands over leads no more when its last commit leaves.
+    let leads = acks.led.contains(&link);
     let committed = match packet {
         Packet::Snap(zxid) | Packet::Trunc(zxid) | Packet::Diff(zxid) => {
             acks.sent.insert(link, zxid.0);
@@ -62,7 +69,11 @@ pub fn sends(ctx: &mut Context, server: usize, link: LinkId, leads: bool, packet
         Packet::Commit(zxid) | Packet::CommitAndActivate { zxid, .. } => zxid.0,
         _ => return,
     };
-    if !leads || committed <= ctx.history.last() {
+    let last = ctx.history.last();
+    let decided = &mut ctx.history.ledger.decided;
+    decided.retain(|zxid| *zxid > last);
+    // A successor may repeat the commit of a hand-over before any server has applied the transaction.
+    if !leads || committed <= last || decided.contains(&committed) {
         return;
     }
     let ledger = &ctx.history.ledger;
@@ -84,7 +95,9 @@ pub fn sends(ctx: &mut Context, server: usize, link: LinkId, leads: bool, packet
         };
         upto >= committed
     };
-    if !p31::is_committed(&ctx.history, server, committed, told) {
+    if p31::is_committed(&ctx.history, server, committed, told) {
+        ctx.history.ledger.decided.insert(committed);
+    } else {
         let what = format!(
             "s{server} calls {committed:x} committed, but no quorum has acknowledged it to this \
              server: {:x?}",
