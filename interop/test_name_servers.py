@@ -1,7 +1,8 @@
-"""Servers and clients that lose their connections while the name servers are down."""
+"""Servers and clients beside name servers that are down or slow."""
 
 import os
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -9,6 +10,7 @@ from harness.disks import preloaded
 from harness.ports import free_port
 from harness.waiting import wait_until
 from test_busy_network import own_network  # noqa: F401
+from test_rolling_restarts import may_stop
 
 ADDRESS = "10.0.0.1"
 
@@ -62,6 +64,32 @@ def test_a_new_name_for_clients_leaves_their_port_open_until_it_is_found(names, 
     names.write_text("127.0.0.2")
     server.await_log(f"clients are now served at 127.0.0.2:{port}")
     assert succeeds("127.0.0.2", "ls", "/")
+
+
+def test_an_answer_from_before_a_slow_lookup_lets_no_server_stop(new_ensemble, tmp_path):
+    ensemble = new_ensemble("grevy", "grevy", "grevy", config={"admin.enableServer": "true"})
+    files = {sid: tmp_path / f"names-{sid}" for sid in ensemble.ids}
+    for sid, server in ensemble.servers.items():
+        files[sid].write_text("127.0.0.1")
+        server.environment = with_names(files[sid])
+        server.config["admin.serverPort"] = str(free_port())
+        for other, host in {1: "127.0.0.1", 2: "127.0.0.1", 3: "zk3.test"}.items():
+            server.config[f"server.{other}"] += f";{host}:{ensemble.port(other)}"
+        server.config["clientPort"] = server.config["clientPortAddress"] = None
+    ensemble.start_led_by(3)
+    assert may_stop(ensemble[1]) == (True, "")
+    # A lookup now lasts until the address is written into the pipe.
+    files[1].unlink()
+    os.mkfifo(files[1])
+    with ThreadPoolExecutor() as pool:
+        asked = pool.submit(may_stop, ensemble[1])
+        with files[1].open("w") as lookup:
+            assert ensemble.mode(2) == "follower"
+            ensemble.kill(2)
+            lookup.write("127.0.0.1")
+        answer, reason = asked.result()
+    assert not answer
+    assert "server 2 does not serve" in reason, reason
 
 
 def test_a_client_of_grevy_keeps_its_session_while_the_name_servers_are_down(names, new_server):

@@ -1,32 +1,52 @@
 //! Questions to the admin servers of other members, for what the four-letter words there do not tell.
 
-use super::{LONGEST_LIST, exchange};
+use super::LONGEST_LIST;
+use super::port::Port;
 use crate::config::AdminServer;
 use crate::parts::Parts;
 use grevy_proto::HostPort;
 use grevy_proto::membership::Member;
 use serde_json::Value;
 
-/// Returns the answer to an admin command, which must have this `key`.
-///
-/// # Errors
-/// The reason why the server does not tell.
-pub(super) fn ask(
-    parts: &Parts,
-    mine: Option<&Member>,
-    member: &Member,
-    command: &str,
-    key: &str,
-) -> Result<Value, String> {
-    let server = parts.config.administration.server.as_ref();
-    let (address, commands) = admin_address(server, mine, member)?;
-    let place = format!("{commands}/{command}");
-    let request = format!("GET {place} HTTP/1.0\r\nHost: {address}\r\n\r\n");
-    let answer = exchange(&address, request.as_bytes(), LONGEST_LIST);
-    let answer = answer.map_err(|error| format!("http://{address}{place}: {error}"))?;
-    body(&answer)
-        .filter(|facts| facts.get(key).is_some())
-        .ok_or_else(|| format!("http://{address}{place} does not tell"))
+/// The admin server of another member.
+pub(super) struct AdminPort {
+    port: Port,
+    /// The path of its commands.
+    commands: String,
+}
+
+impl AdminPort {
+    /// Looks up the member's host.
+    ///
+    /// # Errors
+    /// The reason why the member cannot be asked there.
+    pub(super) fn find(
+        parts: &Parts,
+        mine: Option<&Member>,
+        member: &Member,
+    ) -> Result<Self, String> {
+        let server = parts.config.administration.server.as_ref();
+        let (address, commands) = admin_address(server, mine, member)?;
+        Ok(Self {
+            port: Port::find(address)?,
+            commands: commands.to_owned(),
+        })
+    }
+
+    /// Returns the answer to an admin command, which must have this `key`.
+    ///
+    /// # Errors
+    /// The reason why the server does not tell.
+    pub(super) fn ask(&self, command: &str, key: &str) -> Result<Value, String> {
+        let Self { port, commands } = self;
+        let place = format!("{commands}/{command}");
+        let request = format!("GET {place} HTTP/1.0\r\nHost: {port}\r\n\r\n");
+        let answer = port.exchange(request.as_bytes(), LONGEST_LIST);
+        let answer = answer.map_err(|error| format!("http://{port}{place}: {error}"))?;
+        body(&answer)
+            .filter(|facts| facts.get(key).is_some())
+            .ok_or_else(|| format!("http://{port}{place} does not tell"))
+    }
 }
 
 /// Returns the address of a member's admin server, and the path of its commands. Servers on other

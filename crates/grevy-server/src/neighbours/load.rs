@@ -3,7 +3,7 @@
 //! Operators have to allow the words `load` and `slow`. So a server that refuses them is asked at its
 //! admin port, where both are commands.
 
-use super::{LONGEST_LIST, address, admin_port, each, exchange};
+use super::{AdminPort, Contact, LONGEST_LIST, Port, address, each};
 use crate::parts::Parts;
 use grevy_node::EnsembleMembers;
 use grevy_proto::ServerId;
@@ -28,7 +28,8 @@ pub fn ask_all(
 ) -> BTreeMap<ServerId, Result<Told, String>> {
     each(membership, me, |mine, member| {
         // ZooKeeper's servers log a warning about each word that they do not know.
-        if super::ask(parts, mine, member).is_ok_and(|neighbour| !neighbour.is_grevy) {
+        let neighbour = Contact::find(parts, mine, member).and_then(|contact| contact.ask());
+        if neighbour.is_ok_and(|neighbour| !neighbour.is_grevy) {
             return Err("a server of ZooKeeper has no statistics".to_owned());
         }
         let refusal = match by_words(parts, mine, member) {
@@ -40,13 +41,13 @@ pub fn ask_all(
 }
 
 fn by_words(parts: &Parts, mine: Option<&Member>, member: &Member) -> Result<Told, String> {
-    let address = address(parts, mine, member)?;
+    let port = Port::find(address(parts, mine, member)?)?;
     let ask = |word: &str| {
-        let answer = exchange(&address, word.as_bytes(), LONGEST_LIST);
-        let answer = answer.map_err(|error| format!("{address}: {error}"))?;
+        let answer = port.exchange(word.as_bytes(), LONGEST_LIST);
+        let answer = answer.map_err(|error| format!("{port}: {error}"))?;
         let refused = |_| match answer.contains("whitelist") {
-            true => format!("{address} needs {word} in its 4lw.commands.whitelist"),
-            false => format!("{address} has no statistics; only Grevy servers do"),
+            true => format!("{port} needs {word} in its 4lw.commands.whitelist"),
+            false => format!("{port} has no statistics; only Grevy servers do"),
         };
         serde_json::from_str(&answer).map_err(refused)
     };
@@ -57,8 +58,9 @@ fn by_words(parts: &Parts, mine: Option<&Member>, member: &Member) -> Result<Tol
 }
 
 fn by_admin_port(parts: &Parts, mine: Option<&Member>, member: &Member) -> Result<Told, String> {
-    let load = admin_port::ask(parts, mine, member, "load", "paths")?;
-    let mut slow = admin_port::ask(parts, mine, member, "slow_requests", "slow_requests")?;
+    let port = AdminPort::find(parts, mine, member)?;
+    let load = port.ask("load", "paths")?;
+    let mut slow = port.ask("slow_requests", "slow_requests")?;
     Ok(Told {
         load,
         slow: slow["slow_requests"].take(),

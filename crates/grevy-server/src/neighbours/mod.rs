@@ -4,23 +4,20 @@
 mod admin_port;
 pub mod balance;
 pub mod load;
+mod port;
 pub(crate) mod progress;
 pub mod stop;
 
 use crate::parts::Parts;
-use crate::sockets;
+use admin_port::AdminPort;
 use grevy_node::EnsembleMembers;
 use grevy_proto::membership::Member;
 use grevy_proto::{HostPort, ServerId, SessionId, Zxid};
+use port::Port;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::io::{self, Read as _, Write as _};
-use std::net::ToSocketAddrs as _;
 use std::thread;
-use std::time::Duration;
 
-/// Longest time for the answer of one server.
-const PATIENCE: Duration = Duration::from_secs(1);
 /// Longest answer that is read, in bytes: that to `srvr`, and that to `cons`.
 const LONGEST: u64 = 4096;
 const LONGEST_LIST: u64 = 16 << 20;
@@ -44,31 +41,63 @@ pub fn ask_all(
     membership: &EnsembleMembers,
     me: ServerId,
 ) -> BTreeMap<ServerId, Result<Neighbour, String>> {
-    each(membership, me, |mine, member| ask(parts, mine, member))
+    Contacts::find(parts, membership, me).ask()
 }
 
-fn ask(parts: &Parts, mine: Option<&Member>, member: &Member) -> Result<Neighbour, String> {
-    let address = &match address(parts, mine, member) {
-        Ok(address) => address,
-        // Perhaps all clients have to use TLS.
-        Err(unknown) => {
-            let facts = admin_port::ask(parts, mine, member, "server_stats", "server_stats");
-            let facts = facts.map_err(|why| format!("{unknown}; {why}"))?;
-            return described(&facts).ok_or_else(|| "it has no leader".to_owned());
+/// The ways to all other members. All names are looked up before any server is asked, so that no answer
+/// grows old beside a slow lookup.
+struct Contacts(BTreeMap<ServerId, Result<Contact, String>>);
+
+impl Contacts {
+    fn find(parts: &Parts, membership: &EnsembleMembers, me: ServerId) -> Self {
+        let find = |mine: Option<&_>, member: &_| Contact::find(parts, mine, member);
+        Self(each(membership, me, find))
+    }
+
+    fn ask(&self) -> BTreeMap<ServerId, Result<Neighbour, String>> {
+        at_once(self.0.iter(), |contact| contact.as_ref()?.ask())
+    }
+}
+
+/// The port at which a member tells how it is.
+enum Contact {
+    Clients(Port),
+    /// With the reason why the port for clients is not known. Perhaps all clients have to use TLS.
+    Admin(AdminPort, String),
+}
+
+impl Contact {
+    fn find(parts: &Parts, mine: Option<&Member>, member: &Member) -> Result<Self, String> {
+        match address(parts, mine, member) {
+            Ok(address) => Port::find(address).map(Self::Clients),
+            Err(unknown) => match AdminPort::find(parts, mine, member) {
+                Ok(port) => Ok(Self::Admin(port, unknown)),
+                Err(why) => Err(format!("{unknown}; {why}")),
+            },
         }
-    };
-    ask_at(address)
+    }
+
+    fn ask(&self) -> Result<Neighbour, String> {
+        match self {
+            Self::Clients(port) => ask_at(port),
+            Self::Admin(port, unknown) => {
+                let facts = port.ask("server_stats", "server_stats");
+                let facts = facts.map_err(|why| format!("{unknown}; {why}"))?;
+                described(&facts).ok_or_else(|| "it has no leader".to_owned())
+            }
+        }
+    }
 }
 
-fn ask_at(address: &HostPort) -> Result<Neighbour, String> {
-    let answer = exchange(address, b"srvr", LONGEST);
-    let answer = answer.map_err(|error| format!("{address}: {error}"))?;
+fn ask_at(port: &Port) -> Result<Neighbour, String> {
+    let answer = port.exchange(b"srvr", LONGEST);
+    let answer = answer.map_err(|error| format!("{port}: {error}"))?;
     if answer.contains("\nDisk stalled ms: ") {
         return Err("its disk stands still".to_owned());
     }
     parse(&answer).ok_or_else(|| {
         let lines = answer.lines().map(str::trim).collect::<Vec<_>>();
-        format!("{address}: {}", lines.join(": "))
+        format!("{port}: {}", lines.join(": "))
     })
 }
 
@@ -80,15 +109,15 @@ pub fn sessions(
     me: ServerId,
 ) -> BTreeMap<SessionId, (ServerId, String)> {
     let lists = each(membership, me, |mine, member| {
-        let list = address(parts, mine, member).and_then(|address| {
-            exchange(&address, b"cons", LONGEST_LIST).map_err(|error| error.to_string())
-        });
+        let port = address(parts, mine, member).and_then(Port::find);
+        let list = port.map(|port| port.exchange(b"cons", LONGEST_LIST));
         match list {
             // The list has at least the connection of the question.
-            Ok(list) if list.trim_start().starts_with('/') => {
+            Ok(Ok(list)) if list.trim_start().starts_with('/') => {
                 Ok(list.lines().filter_map(client).collect())
             }
-            _ => admin_port::ask(parts, mine, member, "connections", "connections")
+            _ => AdminPort::find(parts, mine, member)?
+                .ask("connections", "connections")
                 .map(|facts| clients(&facts)),
         }
     });
@@ -138,10 +167,18 @@ fn each<T: Send>(
 ) -> BTreeMap<ServerId, Result<T, String>> {
     let others = membership.members.iter().filter(|(id, _)| **id != me);
     let mine = membership.members.get(&me);
+    at_once(others, |member| ask(mine, member))
+}
+
+/// Runs `ask` for each server on a thread of its own.
+fn at_once<'a, S: Sync + 'a, T: Send>(
+    servers: impl Iterator<Item = (&'a ServerId, &'a S)>,
+    ask: impl Fn(&S) -> Result<T, String> + Sync,
+) -> BTreeMap<ServerId, Result<T, String>> {
     let ask = &ask;
     thread::scope(|scope| {
-        let start = |member| thread::Builder::new().spawn_scoped(scope, move || ask(mine, member));
-        let asked: Vec<_> = others.map(|(id, member)| (*id, start(member))).collect();
+        let start = |server| thread::Builder::new().spawn_scoped(scope, move || ask(server));
+        let asked: Vec<_> = servers.map(|(id, server)| (*id, start(server))).collect();
         let answers = asked.into_iter().map(|(id, thread)| {
             let crashed = |_| Err("the question crashed".to_owned());
             let answer = match thread {
@@ -185,25 +222,6 @@ pub fn address(parts: &Parts, mine: Option<&Member>, member: &Member) -> Result<
     Ok(address)
 }
 
-fn exchange(address: &HostPort, word: &[u8], longest: u64) -> io::Result<String> {
-    let places: Vec<_> = (&*address.host, address.port).to_socket_addrs()?.collect();
-    let mut stream = sockets::connect(&places, PATIENCE)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.set_write_timeout(Some(PATIENCE))?;
-    stream.write_all(word)?;
-    let mut answer = Vec::new();
-    let read = stream.take(longest).read_to_end(&mut answer);
-    // The system's own text speaks of a resource that is unavailable.
-    read.map_err(|error| match error.kind() {
-        io::ErrorKind::WouldBlock => {
-            let text = format!("no answer within {} s", PATIENCE.as_secs());
-            io::Error::new(io::ErrorKind::TimedOut, text)
-        }
-        _ => error,
-    })?;
-    Ok(String::from_utf8_lossy(&answer).into_owned())
-}
-
 /// Reads the answer of a server that serves.
 fn parse(answer: &str) -> Option<Neighbour> {
     let field = |name: &str| {
@@ -237,14 +255,6 @@ fn described(facts: &Value) -> Option<Neighbour> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_frozen_server_is_said_not_to_answer() {
-        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = silent.local_addr().unwrap().to_string().parse().unwrap();
-        let error = exchange(&address, b"srvr", LONGEST).unwrap_err();
-        assert_eq!(error.to_string(), "no answer within 1 s");
-    }
 
     #[test]
     fn sessions_in_lists_of_connections_are_read() {

@@ -3,7 +3,7 @@
 //! A Java follower acknowledges transactions far sooner than it applies them, and keeps the rest in its heap. No packet
 //! between servers tells of that queue. The word `srvr` does, and so the leader can slow busy writers down in time.
 
-use super::{address, ask_at};
+use super::{Port, address, ask_at};
 use crate::parts::Parts;
 use grevy_proto::{ServerId, Zxid};
 use grevy_zab::LinkId;
@@ -67,6 +67,6 @@ fn ask(parts: &Parts, server: ServerId) -> Result<Zxid, String> {
     });
     let members = &membership.members;
     let member = members.get(&server).ok_or("it is no member yet")?;
-    let address = address(parts, members.get(&me), member)?;
-    ask_at(&address).map(|neighbour| neighbour.zxid)
+    let port = Port::find(address(parts, members.get(&me), member)?)?;
+    ask_at(&port).map(|neighbour| neighbour.zxid)
 }

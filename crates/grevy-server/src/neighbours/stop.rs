@@ -1,6 +1,6 @@
 //! Whether this server may stop now: only while a quorum of up-to-date voters stays without it.
 
-use super::ask_all;
+use super::Contacts;
 use crate::ensemble::names;
 use crate::inspect::ensemble::{self, EnsembleReport};
 use crate::parts::Parts;
@@ -22,6 +22,8 @@ const SILENT: &str = "it does not answer";
 
 /// The numbers of the unanswered pings on each link.
 type Pings = BTreeMap<LinkId, Range<u64>>;
+/// The last transaction of each other server that serves, or the reason why a server does not.
+type Progress = BTreeMap<ServerId, Result<Zxid, String>>;
 
 /// A reason why the server should go on.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,15 +64,24 @@ impl fmt::Display for Obstacle {
 /// # Errors
 /// The reason why it may not.
 pub fn may_stop(parts: &Parts) -> Result<(), Obstacle> {
-    let end = Instant::now() + PATIENCE;
-    let mut goal = None;
+    let mut end = Instant::now() + PATIENCE;
+    let (mut goal, mut contacts) = (None, None);
     let asked = ask_learners(parts);
     loop {
         let report = ensemble::report(parts).ok_or(Obstacle::Alone)?;
         if report.proposed.is_some() {
             return Err(Obstacle::Changing);
         }
-        let others = others(parts, &report, &asked);
+        let others = match (&report.leader, &contacts) {
+            (Some(_), _) => learners(parts, &report, &asked),
+            (None, Some(contacts)) => answers(contacts),
+            // Lookups can take long, so the report is made anew afterwards.
+            (None, None) => {
+                contacts = Some(Contacts::find(parts, &report.membership, report.id));
+                end = Instant::now() + PATIENCE;
+                continue;
+            }
+        };
         let zxids = others.values().filter_map(|zxid| zxid.as_ref().ok());
         let goal = *goal.get_or_insert_with(|| zxids.copied().fold(report.last, Zxid::max));
         let is_ready = |id: ServerId| matches!(others.get(&id), Some(Ok(zxid)) if *zxid >= goal);
@@ -105,18 +116,15 @@ fn ask_learners(parts: &Parts) -> Pings {
     })
 }
 
-/// The last transaction of each other voter that serves, or the reason why a voter does not.
-fn others(
-    parts: &Parts,
-    report: &EnsembleReport,
-    asked: &Pings,
-) -> BTreeMap<ServerId, Result<Zxid, String>> {
-    if report.leader.is_none() {
-        let answers = ask_all(parts, &report.membership, report.id).into_iter();
-        return answers
-            .map(|(id, answer)| (id, answer.map(|neighbour| neighbour.zxid)))
-            .collect();
-    }
+/// Asks the other servers at their ports.
+fn answers(contacts: &Contacts) -> Progress {
+    let answers = contacts.ask().into_iter();
+    let zxids = answers.map(|(id, answer)| (id, answer.map(|neighbour| neighbour.zxid)));
+    zxids.collect()
+}
+
+/// Returns what a leader knows of its learners.
+fn learners(parts: &Parts, report: &EnsembleReport, asked: &Pings) -> Progress {
     // A leader knows what its followers have acknowledged. Without writes, that also holds for a frozen one.
     // Only the answer to the new ping counts, because other packets may have been under way for long.
     let open = parts.driver.look_at_node(|node| node.peer().open_pings());
