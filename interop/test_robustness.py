@@ -244,8 +244,15 @@ def test_server_works_without_new_threads(new_server):
             assert answer.status == 200
         with Wire(server.port) as wire:
             wire.connect()
-            wire.ok(Op.CREATE, records.create("/a"))
-        with urllib.request.urlopen(url.replace("monitor", "dirs"), timeout=10) as answer:
+            for number in range(30):
+                wire.ok(Op.CREATE, records.create(f"/a{number}", bytes(1_000_000)))
+        # Two downloads that nobody reads.
+        export = url.replace("commands/monitor", "api/export?path=/")
+        with (
+            urllib.request.urlopen(export, timeout=10),
+            urllib.request.urlopen(export, timeout=10),
+            urllib.request.urlopen(url.replace("monitor", "dirs"), timeout=10) as answer,
+        ):
             assert json.load(answer)["logdir_size"] > 0
     finally:
         for other in others:

@@ -1,15 +1,17 @@
 //! Response bodies whose data comes from a separate thread.
 
+use super::apart;
 use axum::body::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
-use std::fs::File;
 use std::io::{self, Read};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::sync::mpsc;
 
-/// Bytes per read, or per piece.
+/// Bytes per piece.
 pub(super) const CHUNK: usize = 64 << 10;
+/// Bytes per read of a file. Each read is a trip to a helper thread, which slows shorter ones down.
+const READ: usize = 4 * CHUNK;
 /// Chunks to read ahead of the client.
 const AHEAD: usize = 2;
 
@@ -18,6 +20,30 @@ const AHEAD: usize = 2;
 pub(super) fn channel() -> (mpsc::Sender<io::Result<Bytes>>, Pieces) {
     let (sender, pieces) = mpsc::channel(AHEAD);
     (sender, Pieces(pieces))
+}
+
+/// Creates a response body of unknown length, whose pieces a helper thread makes. An error is the last piece.
+///
+/// No thread waits for the client. At the system's limit of threads, a stalled download would otherwise keep all others' work waiting.
+pub(super) fn made_apart(
+    mut pieces: impl Iterator<Item = io::Result<Bytes>> + Send + 'static,
+) -> Pieces {
+    let (sender, body) = channel();
+    tokio::spawn(async move {
+        while let Ok(room) = sender.reserve().await {
+            let piece;
+            (piece, pieces) = apart(move || (pieces.next(), pieces)).await;
+            let Some(piece) = piece else { break };
+            let is_last = piece.is_err();
+            room.send(piece);
+            if is_last {
+                break;
+            }
+        }
+        // Closing a deleted file and freeing many names take long.
+        apart(move || drop(pieces)).await;
+    });
+    body
 }
 
 /// A response body whose pieces are made while it is sent.
@@ -40,32 +66,19 @@ impl Body for Pieces {
 /// A file as a response body.
 #[derive(Debug)]
 pub(super) struct FileBody {
-    chunks: mpsc::Receiver<io::Result<Bytes>>,
+    chunks: Pieces,
     left: u64,
 }
 
 impl FileBody {
     /// Sends the next `len` bytes of the file, which must not become shorter.
-    pub(super) fn new(file: File, len: u64) -> Self {
-        let (sender, chunks) = mpsc::channel(AHEAD);
-        tokio::task::spawn_blocking(move || read(file, len, &sender));
+    pub(super) fn new(mut file: impl Read + Send + 'static, len: u64) -> Self {
+        let chunks = (0..len).step_by(READ).map(move |start| {
+            let mut chunk = vec![0; READ.min(usize::try_from(len - start).unwrap_or(READ))];
+            file.read_exact(&mut chunk).map(|()| Bytes::from(chunk))
+        });
+        let chunks = made_apart(chunks);
         Self { chunks, left: len }
-    }
-}
-
-/// Reads until the end, or until the response is dropped.
-fn read(mut file: File, mut left: u64, sender: &mpsc::Sender<io::Result<Bytes>>) {
-    while left > 0 {
-        let mut chunk = vec![0; CHUNK.min(usize::try_from(left).unwrap_or(CHUNK))];
-        let result = file.read_exact(&mut chunk).map(|()| Bytes::from(chunk));
-        let len = match &result {
-            Ok(chunk) => chunk.len() as u64,
-            Err(_) => left,
-        };
-        left -= len;
-        if sender.blocking_send(result).is_err() {
-            return;
-        }
     }
 }
 
@@ -77,7 +90,7 @@ impl Body for FileBody {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
-        self.chunks.poll_recv(cx).map(|chunk| {
+        self.chunks.0.poll_recv(cx).map(|chunk| {
             let chunk = chunk?;
             if let Ok(chunk) = &chunk {
                 self.left = self.left.saturating_sub(chunk.len() as u64);
@@ -92,5 +105,38 @@ impl Body for FileBody {
 
     fn size_hint(&self) -> SizeHint {
         SizeHint::with_exact(self.left)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Cursor;
+    use std::time::Duration;
+    use tokio::runtime::Builder;
+    use tokio::time::timeout;
+
+    async fn read(body: FileBody) -> Result<Bytes, axum::Error> {
+        axum::body::to_bytes(axum::body::Body::new(body), usize::MAX).await
+    }
+
+    #[test]
+    fn a_stalled_download_leaves_the_only_helper_thread_to_others() {
+        let mut runtime = Builder::new_current_thread();
+        let runtime = runtime.enable_time().max_blocking_threads(1).build();
+        let content: Vec<u8> = (0..=250).cycle().take(10 * READ + 1).collect();
+        let download = || FileBody::new(Cursor::new(content.clone()), content.len() as u64);
+        runtime.unwrap().block_on(async {
+            let stalled = download();
+            let other = timeout(Duration::from_secs(30), read(download())).await;
+            assert_eq!(other.expect("a free thread").unwrap(), content);
+            assert_eq!(read(stalled).await.unwrap(), content);
+        });
+    }
+
+    #[tokio::test]
+    async fn a_file_that_is_too_short_breaks_the_download_off() {
+        let body = FileBody::new(Cursor::new(vec![7; READ + 1]), 3 * READ as u64);
+        assert!(read(body).await.is_err());
     }
 }

@@ -17,7 +17,7 @@ use grevy_proto::Acl;
 use grevy_tree::{EphemeralType, Tree, Znode};
 use serde_json::{Map, Value};
 use std::collections::{BTreeSet, btree_set};
-use std::io;
+use std::{io, iter};
 
 /// Znodes, and about how many bytes, to read under one lock.
 const SLICE: usize = 500;
@@ -45,28 +45,12 @@ pub(super) async fn download(
     })
     .await;
     let (parts, visitor, path) = checked?;
-    let (lines, body) = body::channel();
-    tokio::task::spawn_blocking(move || {
-        let mut walk = Walk::new(&parts, &path);
-        while !walk.is_over() {
-            let mut copies = Vec::new();
-            let put = |znode: &Znode<'_>| {
-                copies.push(Copied::of(&parts, &visitor, znode));
-                copies.last().map_or(0, Copied::bytes)
-            };
-            let read = walk.advance(&parts, &visitor, put);
-            let text: String = copies.into_iter().map(Copied::into_line).collect();
-            let piece = match read {
-                Ok(()) => Ok(Bytes::from(text)),
-                Err(Refused(_, why)) => Err(io::Error::other(why)),
-            };
-            let is_last = piece.is_err();
-            if lines.blocking_send(piece).is_err() || is_last {
-                break;
-            }
-        }
-        drop(place);
-    });
+    let mut walk = Walk::new(&parts, &path);
+    let body = body::made_apart(iter::from_fn(move || {
+        // The place is taken as long as the download lasts.
+        let _ = &place;
+        (!walk.is_over()).then(|| lines(&mut walk, &parts, &visitor))
+    }));
     let headers = [
         (CONTENT_TYPE, "application/x-ndjson"),
         (CONTENT_DISPOSITION, "attachment; filename=\"export.jsonl\""),
@@ -74,6 +58,19 @@ pub(super) async fn download(
         (CACHE_CONTROL, "no-store"),
     ];
     Ok((headers, Body::new(body)).into_response())
+}
+
+/// Returns the lines of the next znodes.
+fn lines(walk: &mut Walk, parts: &Parts, visitor: &Visitor) -> io::Result<Bytes> {
+    let mut copies = Vec::new();
+    let put = |znode: &Znode<'_>| {
+        copies.push(Copied::of(parts, visitor, znode));
+        copies.last().map_or(0, Copied::bytes)
+    };
+    let read = walk.advance(parts, visitor, put);
+    read.map_err(|Refused(_, why)| io::Error::other(why))?;
+    let text: String = copies.into_iter().map(Copied::into_line).collect();
+    Ok(Bytes::from(text))
 }
 
 /// A walk through a subtree, parents before children, in the order of names. Ephemeral znodes and
