@@ -7,27 +7,37 @@ use grevy_node::ClientId;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until};
 
 /// Time between two collections of loans.
 const CALM: Duration = Duration::from_millis(250);
-/// Pause between two looks at all connections while these get more output to compare.
+/// Pause between two looks at the output while clients take up memory.
 const CROWDED: Duration = Duration::from_millis(25);
+/// Pause for each connection after a look in vain. That keeps such looks cheap beside many connections.
+const REST: Duration = Duration::from_micros(5);
 
 /// Runs until the server stops.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let (backlog, clients) = (&shared.backlog, &shared.clients);
     let room = backlog.used().1 / 4;
     let mut equal = EqualOutput::within(room);
+    // Events for 1,000 clients can take 100 MiB within one calm period. Looks therefore go on after a merge has left nothing.
+    let mut watchful_until = Instant::now();
     loop {
         let end = Instant::now() + CALM;
-        while backlog.has_much_output()
-            && Instant::now() < end
-            && merge_all(&shared, &mut equal).await
-        {
-            sleep(CROWDED).await;
+        while Instant::now() < end {
+            if backlog.used().0 > 0 {
+                watchful_until = Instant::now() + CALM;
+            }
+            let pause = if backlog.has_much_output() {
+                merge_all(&shared, &mut equal).await
+            } else if Instant::now() < watchful_until {
+                CROWDED
+            } else {
+                CALM
+            };
+            sleep_until(end.min(Instant::now() + pause)).await;
         }
-        tokio::time::sleep_until(end).await;
         equal.free_unused();
         let used = room - equal.room();
         backlog.bound.equal_output.store(used, Ordering::Relaxed);
@@ -40,14 +50,18 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// Looks at the output of all connections. Returns whether there was any to compare.
-async fn merge_all(shared: &Shared, equal: &mut EqualOutput) -> bool {
-    let mut has_compared = false;
+/// Looks at the output of all connections. Returns the pause before the next look.
+async fn merge_all(shared: &Shared, equal: &mut EqualOutput) -> Duration {
+    let (mut has_compared, mut rest) = (false, Duration::ZERO);
     for client in shared.clients.all() {
+        rest += REST;
         if client.merge_output(equal) {
             has_compared = true;
             tokio::task::yield_now().await;
         }
     }
-    has_compared
+    match has_compared {
+        true => CROWDED,
+        false => rest.clamp(CROWDED, CALM),
+    }
 }
