@@ -37,6 +37,9 @@ const fn kind(name: &'static str, prepare: Step, repeat: Step) -> Further {
     }
 }
 
+/// ClickHouse's list of all children with their metadata and data.
+pub const LIST_WITH_DATA: Further = kind("list with data", speak_as_clickhouse, list_with_data);
+
 pub(super) static ALL: [Further; 14] = [
     kind("4 creates, delete", nothing, create_in_all_ways),
     kind("setACL", nothing, set_acl),
@@ -48,7 +51,7 @@ pub(super) static ALL: [Further; 14] = [
     kind("ephemerals, closeSession", nothing, close_with_ephemerals),
     kind("multi with events", watch_children, set_children),
     kind("filteredList", speak_as_clickhouse, list_filtered),
-    kind("list with data", speak_as_clickhouse, list_with_data),
+    LIST_WITH_DATA,
     kind("listRecursive", speak_as_clickhouse, list_recursively),
     kind(
         "creates, removeRecursive",

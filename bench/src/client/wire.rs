@@ -57,7 +57,7 @@ pub const ERR_NO_NODE: i32 = -101;
 pub const ERR_NODE_EXISTS: i32 = -110;
 
 /// Longest frame accepted from a server, in bytes.
-const MAX_FRAME: usize = 16 << 20;
+const MAX_FRAME: usize = 128 << 20;
 /// Bytes of a reply's header: xid, zxid, error.
 pub const REPLY_HEADER: usize = 16;
 

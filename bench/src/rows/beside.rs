@@ -34,18 +34,30 @@ enum Neighbour {
     Watched,
     /// Opens sessions and leaves them.
     Reconnects,
-    /// Lists a [`MILLION`] children. Comes last, so that the other lines have a small tree.
-    ListsMillion,
+    /// Lists a [`MILLION`] children in the named way. Comes last, so that the other lines have a small tree.
+    ListsMillion(&'static str, Large),
 }
 
 impl Neighbour {
+    const LONGEST_LISTS: [Self; 2] = [
+        Self::ListsMillion("a million names", Large::Compared(Heavy::GetChildren)),
+        Self::ListsMillion(
+            "a million with data",
+            Large::Further(&further::LIST_WITH_DATA),
+        ),
+    ];
+
     /// Returns the neighbours for a kind of server whose names contain one of the `parts`; all without any.
     fn chosen(kind: Kind, parts: &[String]) -> Vec<Self> {
         Large::all(kind == Kind::Grevy)
             .map(Neighbour::Asks)
             .chain(Crowd::ALL.map(Neighbour::Crowd))
             .chain([Neighbour::Reconnects, Neighbour::Watched])
-            .chain((kind == Kind::Grevy).then_some(Neighbour::ListsMillion))
+            .chain(
+                Self::LONGEST_LISTS
+                    .into_iter()
+                    .filter(|_| kind == Kind::Grevy),
+            )
             .filter(|it| parts.is_empty() || parts.iter().any(|part| it.name().contains(part)))
             .collect()
     }
@@ -57,7 +69,7 @@ impl Neighbour {
             Neighbour::Crowd(crowd) => crowd.name,
             Neighbour::Watched => audience::NAME,
             Neighbour::Reconnects => "new sessions",
-            Neighbour::ListsMillion => "a million names",
+            Neighbour::ListsMillion(name, _) => name,
         }
     }
 
@@ -73,7 +85,7 @@ impl Neighbour {
         match self {
             Neighbour::None => {}
             Neighbour::Asks(work) => keep_asking(work, LARGEST)?,
-            Neighbour::ListsMillion => keep_asking(Large::Compared(Heavy::GetChildren), MILLION)?,
+            Neighbour::ListsMillion(_, work) => keep_asking(work, MILLION)?,
             Neighbour::Crowd(crowd) => crowd.run(server, || stop.load(Ordering::Relaxed))?,
             Neighbour::Watched => {
                 let path = format!("/watched-{number}");
@@ -156,7 +168,7 @@ fn measure_all(
         if !has_million
             && neighbours
                 .iter()
-                .any(|it| matches!(it, Neighbour::ListsMillion))
+                .any(|it| matches!(it, Neighbour::ListsMillion(..)))
         {
             prepare_children(
                 &mut Client::connect(places.ordinary.address, PATIENCE)?,

@@ -61,7 +61,7 @@ use core::time::Duration;
 use grevy_proto::reply::{ReplyHeader, encode_reply};
 use grevy_proto::request::RequestHeader;
 use grevy_proto::{Decode, ErrorCode, Id, OpCode, Reader, SessionId, Xid, Zxid};
-use grevy_tree::Tree;
+use grevy_tree::{ListingStock, Tree};
 use looking_back::LookingBack;
 use notebook::Notebook;
 use unanswered::{Submitted, Unanswered};
@@ -169,8 +169,8 @@ pub struct Connection {
     audit: Option<Box<Audit>>,
     /// Notes for the shell's statistics, while the shell lends them.
     notebook: Option<Box<Notebook>>,
-    /// See [`Connection::lend_listings`].
-    listings: Option<Box<listing::Lent>>,
+    /// See [`Connection::lend`].
+    listings: Option<Box<ListingStock>>,
 }
 
 impl Connection {

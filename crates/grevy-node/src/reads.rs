@@ -4,8 +4,8 @@ pub mod dialect;
 mod gap;
 mod long_lists;
 
-pub(crate) use gap::{Gap, Names};
-pub(crate) use long_lists::parents_of_long_lists;
+pub(crate) use gap::{Entries, Gap};
+pub(crate) use long_lists::long_lists;
 
 use crate::auth;
 use crate::connection::{ClientId, ConnectionStats, View};
@@ -25,7 +25,7 @@ use grevy_proto::{
 };
 use grevy_tree::permission::Checker;
 use grevy_tree::watch::{CatchUp, WatchMode, WatcherId, WatcherType};
-use grevy_tree::{PathMaker, Tree, Znode};
+use grevy_tree::{ListPiece, ListingStock, PathMaker, Tree, Znode};
 
 /// Whether [`answer`] handles the operation.
 pub fn is_read(op: OpCode) -> bool {
@@ -113,22 +113,24 @@ pub fn answer<W: Watches>(
     reader: Reader<'_>,
     view: View<'_, W>,
 ) -> ErrorCode {
-    let (code, gap) = answer_with_gap(caller, op, xid, reader, view);
+    let (code, gap) = answer_with_gap(caller, None, op, xid, reader, view);
     if let Some(gap) = gap {
         gap.copy_into(caller.output);
     }
     code
 }
 
-/// Like [`answer`], but leaves out the long data of a getData, and the names of very long lists.
+/// Like [`answer`], but leaves out the long data of a getData, and the entries of very long lists.
+/// Lists come from the `lent` copies, as far as these are still right.
 #[inline]
-pub(crate) fn answer_with_gap<'t, W: Watches>(
+pub(crate) fn answer_with_gap<W: Watches>(
     caller: &mut Caller<'_>,
+    lent: Option<&mut ListingStock>,
     op: OpCode,
     xid: Xid,
     mut reader: Reader<'_>,
-    view: View<'t, W>,
-) -> (ErrorCode, Option<Gap<'t>>) {
+    view: View<'_, W>,
+) -> (ErrorCode, Option<Gap>) {
     let result = match op {
         OpCode::SetWatches => SetWatches::decode(&mut reader).map(|standard| {
             let request = SetWatches2 {
@@ -149,7 +151,10 @@ pub(crate) fn answer_with_gap<'t, W: Watches>(
     let record_start = caller.output.len();
     let result = match result {
         Ok(()) if op == OpCode::Ping => Ok(None),
-        Ok(()) => record(caller, &Checker::for_one_client(), op, &mut reader, view),
+        Ok(()) => {
+            let checker = &Checker::for_one_client();
+            record(caller, &mut Aids { checker, lent }, op, &mut reader, view)
+        }
         Err(error) => Err(error.into()),
     };
     let (code, gap) = match result {
@@ -249,6 +254,12 @@ fn expected_of_list(entries: usize, text: usize) -> usize {
     (entries * LIST_ENTRY).max(entries * size_of::<i32>() + text)
 }
 
+/// Work that the parts of one answer share, or that was done ahead for them.
+struct Aids<'a> {
+    checker: &'a Checker,
+    lent: Option<&'a mut ListingStock>,
+}
+
 /// Error code of a read that is answered without a record.
 struct Failure(ErrorCode);
 
@@ -263,13 +274,14 @@ impl From<DecodeError> for Failure {
     }
 }
 
-fn record<'t, W: Watches>(
+fn record<W: Watches>(
     caller: &mut Caller<'_>,
-    checker: &Checker,
+    aids: &mut Aids<'_>,
     op: OpCode,
     reader: &mut Reader<'_>,
-    view: View<'t, W>,
-) -> Result<Option<Gap<'t>>, Failure> {
+    view: View<'_, W>,
+) -> Result<Option<Gap>, Failure> {
+    let checker = aids.checker;
     match op {
         OpCode::Exists => {
             let Read { path, watch } = Read::decode(reader)?;
@@ -313,7 +325,7 @@ fn record<'t, W: Watches>(
             if watch {
                 add_watch(caller, &path, WatchMode::Child, view);
             }
-            let gap = list_children(znode, caller.output);
+            let gap = list_children(znode, aids, caller.output);
             if op == OpCode::GetChildren2 {
                 znode.stat().encode(caller.output);
             }
@@ -341,10 +353,10 @@ fn record<'t, W: Watches>(
         }
         OpCode::GetEphemerals => get_ephemerals(caller, reader, view)?,
         OpCode::MultiRead if *caller.speaks == SpokenDialect::Keeper => {
-            return dialect::multi_read(caller, checker, reader, view);
+            return dialect::multi_read(caller, aids, reader, view);
         }
-        OpCode::MultiRead => return multi_read(caller, checker, reader, view),
-        op if dialect::is_read(op) => return dialect::answer(caller, checker, op, reader, view),
+        OpCode::MultiRead => return multi_read(caller, aids, reader, view),
+        op if dialect::is_read(op) => return dialect::answer(caller, aids, op, reader, view),
         OpCode::AddWatch => {
             let WatchOf { path, kind } = WatchOf::decode(reader)?;
             let mode = WatchMode::from_wire(kind).ok_or(ErrorCode::MarshallingError)?;
@@ -377,13 +389,17 @@ fn record<'t, W: Watches>(
     Ok(None)
 }
 
-/// Appends the list of a znode's children. Leaves out the names of a very long one.
-fn list_children<'t>(parent: Znode<'t>, output: &mut Vec<u8>) -> Option<Gap<'t>> {
-    if long_lists::has_long_list(parent) {
-        return Some(Gap::of_names(parent, output));
+/// Appends the list of a znode's children. Leaves out the names if these were copied ahead, or are very many.
+fn list_children(parent: Znode<'_>, aids: &mut Aids<'_>, output: &mut Vec<u8>) -> Option<Gap> {
+    let lent = aids.lent.as_mut().and_then(|lent| lent.take(&parent, None));
+    if lent.is_none() && expected_of_children(parent) < VERY_LONG_LIST {
+        parent.encode_children(output);
+        return None;
     }
-    parent.encode_children(output);
-    None
+    let names = lent.unwrap_or_default().finish(&parent);
+    let (names, mut gaps) = (names.map(ListPiece::Copied).collect(), Gaps::default());
+    gaps.list(parent.child_count(), names, true, output);
+    gaps.together()
 }
 
 #[inline]
@@ -455,12 +471,12 @@ fn get_ephemerals<W>(
 }
 
 /// Answers each read with a result of its own, all from one state.
-fn multi_read<'t, W>(
+fn multi_read<W>(
     caller: &mut Caller<'_>,
-    checker: &Checker,
+    aids: &mut Aids<'_>,
     reader: &mut Reader<'_>,
-    view: View<'t, W>,
-) -> Result<Option<Gap<'t>>, Failure> {
+    view: View<'_, W>,
+) -> Result<Option<Gap>, Failure> {
     let (start, mut gaps) = (caller.output.len(), Gaps::default());
     let mut reads = core::iter::from_fn(|| decode_read(reader).transpose());
     let mut group = Vec::new();
@@ -476,7 +492,7 @@ fn multi_read<'t, W>(
             if caller.output.len() - start + gaps.len > view.config.output_limit {
                 return Err(ErrorCode::MarshallingError.into());
             }
-            let gap = answer_part(caller, checker, *op, &read.path, view);
+            let gap = answer_part(caller, aids, *op, &read.path, view);
             gaps.add(gap, caller.output);
         }
         if group.len() < AT_ONCE {
@@ -488,19 +504,19 @@ fn multi_read<'t, W>(
 }
 
 /// Appends the result of one read of a multiRead.
-fn answer_part<'t, W>(
+fn answer_part<W>(
     caller: &mut Caller<'_>,
-    checker: &Checker,
+    aids: &mut Aids<'_>,
     op: OpCode,
     path: &str,
-    view: View<'t, W>,
-) -> Option<Gap<'t>> {
-    match readable(caller, checker, path, view) {
+    view: View<'_, W>,
+) -> Option<Gap> {
+    match readable(caller, aids.checker, path, view) {
         Ok(znode) => {
             MultiHeader::result(op).encode(caller.output);
             match op {
                 OpCode::GetData => get_data(&znode).encode(caller.output),
-                _ => return list_children(znode, caller.output),
+                _ => return list_children(znode, aids, caller.output),
             }
         }
         Err(code) => {

@@ -128,6 +128,14 @@ record! {
     }
 }
 
+impl<'a> From<FilteredList<'a>> for ListWithStatAndData<'a> {
+    /// Asks for the same children, with neither metadata nor data.
+    fn from(list: FilteredList<'a>) -> Self {
+        let (stat, data) = (false, false);
+        Self { list, stat, data }
+    }
+}
+
 impl Recursive<'_> {
     /// The limit as a number of znodes.
     pub fn limit(&self) -> usize {

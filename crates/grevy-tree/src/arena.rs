@@ -208,9 +208,18 @@ impl Arena {
         self.places.get(id)
     }
 
-    /// Returns a znode for changing.
+    /// Returns a znode for changing. Copies of the znode in lists are outdated from now on.
+    #[inline]
     pub(crate) fn node_mut(&mut self, id: u32) -> &mut Node {
-        self.places.get_mut(id)
+        let node = self.places.get_mut(id);
+        self.part_changes
+            .note_change(node.parent, node.place as usize);
+        node
+    }
+
+    /// Sets a znode's part of the tree's digest, and returns the part before.
+    pub(crate) fn replace_digest(&mut self, id: u32, digest: u32) -> u32 {
+        core::mem::replace(&mut self.places.get_mut(id).digest, digest)
     }
 
     /// Returns a znode's name; empty for the root.
@@ -272,6 +281,8 @@ impl Arena {
     /// Replaces a znode's data.
     pub(crate) fn set_data(&mut self, id: u32, data: Option<&[u8]>) {
         let node = self.places.get_mut(id);
+        self.part_changes
+            .note_change(node.parent, node.place as usize);
         let (len, keep) = (node.blob_len(), node.name_len as usize);
         let tail = data.unwrap_or_default();
         self.longest = self.longest.max(tail.len());
@@ -288,7 +299,7 @@ impl Arena {
     /// counts wrap around.
     pub(crate) fn count_above(&mut self, mut id: u32, znodes: u32, bytes: u64) {
         while id != NO_PARENT {
-            let node = self.node_mut(id);
+            let node = self.places.get_mut(id);
             id = node.parent;
             let below = &mut node.extra().below;
             below.znodes = below.znodes.wrapping_add(znodes);
@@ -361,8 +372,8 @@ impl Arena {
             let family = self.node_mut(parent).extra();
             family.names_len += text.name_len as usize;
             let place = family.children.push(id);
-            self.node_mut(id).place = place;
-            self.part_changes.note(place as usize);
+            self.places.get_mut(id).place = place;
+            self.part_changes.note_move(parent, place as usize);
         }
         id
     }
@@ -378,10 +389,10 @@ impl Arena {
         family.names_len -= name_len;
         let last = family.children.ids().len() - 1;
         if let Some(moved) = family.children.remove(place) {
-            self.node_mut(moved).place = place;
-            self.part_changes.note(place as usize);
+            self.places.get_mut(moved).place = place;
+            self.part_changes.note_move(parent, place as usize);
         }
-        self.part_changes.note(last);
+        self.part_changes.note_move(parent, last);
         self.places.remove(id);
     }
 

@@ -3,91 +3,135 @@
 //! The children of a znode fall into *parts* by their places. The tree counts the changes of each part, and a
 //! [`Listing`] copies a part again if its count has moved. The result is the list at the time of the last slice.
 
+mod changes;
+mod part;
+mod several;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use changes::PartChanges;
+pub use part::{Details, ListPiece};
+pub use several::{ListingStock, Listings};
+
+use crate::permission::AccessList;
 use crate::znode::Znode;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::ops::Range;
+use core::mem::take;
+use part::Part;
 
-/// Number of children in a part. Small in tests, so that they have many parts.
-const PART: usize = if cfg!(test) { 4 } else { 1024 };
-/// Bytes of names from which on a slice ends.
+/// Bytes from which on a slice of the first round ends. Slices of each further round are four times as long.
 const SLICE: usize = if cfg!(test) { 32 } else { 256 << 10 };
 /// Most rounds through all parts. Children may change faster than they are copied.
 const ROUNDS: u8 = 3;
 
-/// The number of changes in each part. All parents share the counts, so another parent's change only costs a needless copy.
-/// First parts are not counted, because most parents have no other.
-#[derive(Default)]
-pub(crate) struct PartChanges {
-    counts: Vec<u64>,
-    /// Tells these counts from those of another tree.
-    identity: Arc<()>,
-}
-
-impl PartChanges {
-    /// Notes that a child has come to a place, or has left it.
-    #[inline]
-    pub(crate) fn note(&mut self, place: usize) {
-        let part = place / PART;
-        if part == 0 {
-            return;
-        }
-        if part >= self.counts.len() {
-            self.counts.resize(part + 1, 0);
-        }
-        self.counts[part] += 1;
-    }
-
-    /// The count of a part; `None` for the first one.
-    fn of(&self, part: usize) -> Option<u64> {
-        self.counts.get(part).copied().filter(|_| part > 0)
-    }
-}
-
-/// The names of a znode's children, as far as they are copied.
+/// A list of a znode's children, as far as it is copied. The default one has all names and nothing else.
 #[derive(Debug, Default)]
 pub struct Listing {
+    details: Option<Details>,
     /// The tree and the number of the znode that the copies are from.
     source: Option<(Arc<()>, u32)>,
     parts: Vec<Part>,
+    /// Bytes of the children's data in all parts.
+    data_len: usize,
     /// The part at which this round goes on.
     next: usize,
-    /// Bytes that this round has copied.
+    /// Bytes that were copied so far, and before this round.
     copied: usize,
+    copied_before: usize,
     rounds: u8,
 }
 
+/// A whole list. Each column has one entry for each child, or none.
 #[derive(Debug, Default)]
-struct Part {
-    /// The part's count of changes at the time of the copy; `None` if no count vouches for the names.
-    count: Option<u64>,
-    names: Vec<u8>,
+pub struct Columns {
+    /// Number of listed children.
+    pub children: usize,
+    /// The children's names.
+    pub names: Vec<ListPiece>,
+    /// The children's metadata.
+    pub stats: Vec<ListPiece>,
+    /// The children's data.
+    pub data: Vec<ListPiece>,
 }
 
 impl Listing {
-    /// Copies a slice of the names. Returns whether a further slice would shorten [`Listing::finish`].
+    /// Begins a list with these details; `None` lists all names and nothing else.
+    pub fn with(details: Option<Details>) -> Self {
+        Self {
+            details,
+            ..Self::default()
+        }
+    }
+
+    /// Copies a slice of the list. Returns whether a further slice would shorten [`Listing::complete`].
     pub fn advance(&mut self, parent: &Znode<'_>) -> bool {
         self.follow(parent);
-        let end = self.copied + SLICE;
-        // The first part is left to the end.
-        for part in self.next.max(1)..self.parts.len() {
+        // Fewer changes fit between longer slices, so a further round can catch up with busy writers.
+        let end = self.copied + (SLICE << (2 * self.rounds.min(ROUNDS - 1)));
+        for part in self.next..self.parts.len() {
+            if self.has_too_much_data() {
+                return false;
+            }
             if self.copied >= end {
                 self.next = part;
                 return true;
             }
-            self.copied += self.renew(part, parent);
+            self.renew(part, parent);
         }
         self.next = 0;
         self.rounds = self.rounds.saturating_add(1);
-        core::mem::take(&mut self.copied) > SLICE && self.rounds < ROUNDS
+        let before = core::mem::replace(&mut self.copied_before, self.copied);
+        self.copied - before > SLICE && self.rounds < ROUNDS
+    }
+
+    /// Copies all that is missing or outdated. Stops and returns `false` if the data exceed [their limit](Details::data).
+    pub fn complete(&mut self, parent: &Znode<'_>) -> bool {
+        self.follow(parent);
+        // Outdated data must not count towards the limit.
+        for part in 0..self.parts.len() {
+            if self.parts[part].count != Some(self.count_of(part, parent)) {
+                self.data_len -= take(&mut self.parts[part]).data_len;
+            }
+        }
+        for part in 0..self.parts.len() {
+            if self.has_too_much_data() {
+                break;
+            }
+            self.renew(part, parent);
+        }
+        !self.has_too_much_data()
+    }
+
+    /// Returns the access control lists of the children whose details were looked at; some more than once.
+    /// Call it right after [`Listing::complete`], with the same state of the tree.
+    pub fn access_lists<'t>(&self, parent: &Znode<'t>) -> impl Iterator<Item = &'t AccessList> {
+        let numbers = self.parts.iter().flat_map(|part| &part.acls);
+        numbers.map(|number| parent.access_list(*number))
+    }
+
+    /// Bytes of all entries that are copied.
+    pub fn encoded_len(&self) -> usize {
+        let others = self.parts.iter().map(|it| it.names.len() + it.stats.len());
+        self.data_len + others.sum::<usize>()
+    }
+
+    /// Returns the entries of a [complete](Listing::complete) list, without the numbers before the columns.
+    pub fn into_columns(self) -> Columns {
+        let piece = |bytes: Vec<u8>| (!bytes.is_empty()).then_some(ListPiece::Copied(bytes));
+        let mut columns = Columns::default();
+        for part in self.parts {
+            columns.children += part.children;
+            columns.names.extend(piece(part.names));
+            columns.stats.extend(piece(part.stats));
+            columns.data.extend(part.data);
+        }
+        columns
     }
 
     /// Returns the present names in pieces, as [`Znode::encode_children`] has them behind their number.
     pub fn finish(mut self, parent: &Znode<'_>) -> impl Iterator<Item = Vec<u8>> + use<> {
-        self.follow(parent);
-        for part in 0..self.parts.len() {
-            self.renew(part, parent);
-        }
+        self.complete(parent);
         self.parts.into_iter().map(|part| part.names)
     }
 
@@ -99,146 +143,48 @@ impl Listing {
         self.source.as_ref().is_some_and(is_same)
     }
 
+    fn has_too_much_data(&self) -> bool {
+        let most = self.details.and_then(|details| details.data);
+        most.is_some_and(|most| self.data_len > most)
+    }
+
     /// Takes on the parent's number of parts. Drops the copies if these are from another znode.
     fn follow(&mut self, parent: &Znode<'_>) {
-        if !self.is_of(parent) {
+        let parts = parent.child_count().div_ceil(self.part_len());
+        let kept = match self.is_of(parent) {
+            true => parts.min(self.parts.len()),
+            false => 0,
+        };
+        if kept == 0 {
             self.source = Some((parent.part_changes().identity.clone(), parent.number()));
-            self.parts.clear();
         }
-        let parts = parent.child_count().div_ceil(PART);
+        let dropped = self.parts.drain(kept..).map(|part| part.data_len);
+        self.data_len -= dropped.sum::<usize>();
         self.parts.resize_with(parts, Part::default);
     }
 
-    /// Copies a part, unless its copy is still right. Returns the number of copied bytes.
-    fn renew(&mut self, part: usize, parent: &Znode<'_>) -> usize {
-        let count = parent.part_changes().of(part);
-        if count.is_some() && count == self.parts[part].count {
-            return 0;
+    /// Copies a part, unless its copy is still right.
+    fn renew(&mut self, part: usize, parent: &Znode<'_>) {
+        let count = Some(self.count_of(part, parent));
+        if count == self.parts[part].count {
+            return;
         }
-        let names = parent.encoded_names(places(part, parent.child_count()));
-        self.parts[part] = Part { count, names };
-        self.parts[part].names.len()
-    }
-}
-
-fn places(part: usize, children: usize) -> Range<usize> {
-    part * PART..children.min((part + 1) * PART)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::tree::{Tree, TreeConfig};
-    use alloc::format;
-    use alloc::vec;
-    use grevy_proto::txn::{CreateKind, CreateTxn, DeleteTxn, Txn, TxnHeader};
-    use grevy_proto::{Acl, SessionId, Xid, Zxid};
-    use proptest::prelude::*;
-
-    /// Creates the znode if it is missing, and deletes it otherwise.
-    fn toggle(tree: &mut Tree, path: &str) {
-        let txn = match tree.get(path) {
-            Some(_) => Txn::Delete(DeleteTxn {
-                path: path.into(),
-                container: false,
-            }),
-            None => Txn::Create(CreateTxn {
-                path: path.into(),
-                data: None,
-                acl: vec![Acl::OPEN],
-                kind: CreateKind::Plain { ephemeral: false },
-                parent_cversion: -1,
-            }),
-        };
-        let header = TxnHeader {
-            session: SessionId(1),
-            cxid: Xid(1),
-            zxid: Zxid(tree.last_zxid().0 + 1),
-            time: 0,
-            op: txn.op().wire(),
-        };
-        tree.apply(&header, &txn, &mut |_| {});
+        let start = part * self.part_len();
+        let places = start..parent.child_count().min(start + self.part_len());
+        let (copy, work) = Part::copy(parent, places, self.details.as_ref());
+        self.copied += work;
+        self.data_len = self.data_len - self.parts[part].data_len + copy.data_len;
+        self.parts[part] = Part { count, ..copy };
     }
 
-    /// Toggles the children of `/a` with these numbers.
-    fn toggle_all(tree: &mut Tree, numbers: Range<usize>) {
-        numbers.for_each(|number| toggle(tree, &format!("/a/{number:04}")));
+    fn part_len(&self) -> usize {
+        PartChanges::part_len(self.details.is_some())
     }
 
-    fn tree_with(numbers: Range<usize>) -> Tree {
-        let mut tree = Tree::new(TreeConfig {
-            hash_seed: 1,
-            extended_types: false,
-            emulate_353_ttl: false,
-            digest: false,
-        });
-        toggle(&mut tree, "/a");
-        toggle(&mut tree, "/b");
-        toggle_all(&mut tree, numbers);
-        tree
-    }
-
-    fn copied_from(tree: &Tree) -> Listing {
-        let mut listing = Listing::default();
-        while listing.advance(&tree.get("/a").unwrap()) {}
-        listing
-    }
-
-    fn assert_is_present_list(listing: Listing, tree: &Tree) {
-        let (parent, mut expected) = (tree.get("/a").unwrap(), vec![]);
-        parent.encode_children(&mut expected);
-        let names: Vec<u8> = listing.finish(&parent).flatten().collect();
-        assert_eq!(names, expected[4..]);
-    }
-
-    proptest! {
-        #[test]
-        fn changes_between_slices_are_in_the_list(
-            children in 0..40usize,
-            steps in prop::collection::vec((0..4u8, 0..40usize), 0..200),
-        ) {
-            let (mut tree, mut listing) = (tree_with(0..children), Listing::default());
-            for (step, number) in steps {
-                match step {
-                    0 => _ = listing.advance(&tree.get("/a").unwrap()),
-                    1 => toggle(&mut tree, &format!("/b/{number}")),
-                    _ => toggle_all(&mut tree, number..number + 1),
-                }
-            }
-            assert_is_present_list(listing, &tree);
+    fn count_of(&self, part: usize, parent: &Znode<'_>) -> u32 {
+        match self.details {
+            Some(_) => parent.part_changes().details.of(parent.number(), part),
+            None => parent.part_changes().names.of(parent.number(), part),
         }
-    }
-
-    #[test]
-    fn the_end_copies_only_the_first_part_and_changed_ones() {
-        let mut tree = tree_with(0..100);
-        let mut listing = copied_from(&tree);
-        toggle_all(&mut tree, 41..42);
-        let parent = tree.get("/a").unwrap();
-        let copied = (0..25).filter(|part| listing.renew(*part, &parent) > 0);
-        assert_eq!(copied.collect::<Vec<_>>(), [0, 10, 24]);
-    }
-
-    #[test]
-    fn slices_end_although_all_children_keep_changing() {
-        let (mut tree, mut listing) = (tree_with(0..100), Listing::default());
-        let mut slices = 1;
-        while listing.advance(&tree.get("/a").unwrap()) {
-            (0..2).for_each(|_| toggle_all(&mut tree, 0..100));
-            slices += 1;
-        }
-        assert_eq!(slices, 24 * ROUNDS);
-        assert_is_present_list(listing, &tree);
-    }
-
-    #[test]
-    fn copies_from_a_deleted_parent_or_another_tree_are_dropped() {
-        let mut tree = tree_with(0..100);
-        assert_is_present_list(copied_from(&tree), &tree_with(100..200));
-        let listing = copied_from(&tree);
-        toggle_all(&mut tree, 0..100);
-        (0..2).for_each(|_| toggle(&mut tree, "/a"));
-        toggle_all(&mut tree, 100..200);
-        assert_is_present_list(listing, &tree);
     }
 }

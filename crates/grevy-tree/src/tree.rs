@@ -485,7 +485,7 @@ impl Tree {
             EphemeralType::Ttl(_) => self.ttl_znodes.insert(id),
         };
         self.data_size += size;
-        self.arena.node_mut(id).digest = digest;
+        self.arena.replace_digest(id, digest);
         self.digest = self.digest.wrapping_add(digest.into());
     }
 
@@ -593,7 +593,7 @@ impl Tree {
     }
 
     fn set_digest(&mut self, id: u32, new: u32) {
-        let old = core::mem::replace(&mut self.arena.node_mut(id).digest, new);
+        let old = self.arena.replace_digest(id, new);
         self.digest = self.digest.wrapping_add(i64::from(new) - i64::from(old));
     }
 

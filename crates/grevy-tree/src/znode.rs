@@ -96,7 +96,13 @@ impl<'a> Znode<'a> {
     /// The znode's access control list, to check permissions.
     #[inline]
     pub fn access(&self) -> &'a AccessList {
-        self.tree.acls.list(self.acl_number())
+        self.access_list(self.acl_number())
+    }
+
+    /// Returns the access control list that has this number in the znode's tree.
+    #[inline]
+    pub(crate) fn access_list(&self, number: u32) -> &'a AccessList {
+        self.tree.acls.list(number)
     }
 
     /// The number of the access control list.
@@ -140,8 +146,16 @@ impl<'a> Znode<'a> {
 
     /// The children, in the order of their [names](Self::children).
     pub fn child_znodes(&self) -> impl ExactSizeIterator<Item = Self> + use<'a> {
+        self.children_loaded_ahead(0..self.child_count())
+    }
+
+    /// Returns the children at these places, and meanwhile brings later ones into the processor's cache.
+    pub(crate) fn children_loaded_ahead(
+        &self,
+        places: Range<usize>,
+    ) -> impl ExactSizeIterator<Item = Self> + use<'a> {
         let tree = self.tree;
-        let ids = tree.arena.node(self.id).children();
+        let ids = &tree.arena.node(self.id).children()[places];
         tree.arena.loading_ahead(ids).map(|id| Znode { tree, id })
     }
 
@@ -194,7 +208,13 @@ impl<'a> Znode<'a> {
     /// The last part of the path; empty for the root.
     pub fn name(&self) -> &'a str {
         // Names were cut from strings, so they are always well-formed.
-        core::str::from_utf8(self.tree.arena.name(self.id)).unwrap_or_default()
+        core::str::from_utf8(self.name_bytes()).unwrap_or_default()
+    }
+
+    /// The bytes of the [name](Self::name), which are quicker to get.
+    #[inline]
+    pub fn name_bytes(&self) -> &'a [u8] {
+        self.tree.arena.name(self.id)
     }
 
     /// Appends the znode's path, empty for the root, and returns its length.

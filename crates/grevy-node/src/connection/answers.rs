@@ -103,9 +103,10 @@ impl Connection {
             speaks: &mut self.speaks,
             looked_at: 0,
         };
-        let (code, gap) = reads::answer_with_gap(&mut caller, op, xid, reader, view);
+        let lent = self.listings.as_deref_mut();
+        let (code, gap) = reads::answer_with_gap(&mut caller, lent, op, xid, reader, view);
         if let Some(gap) = gap {
-            self.output.fill(gap, self.listings.as_deref_mut());
+            self.output.fill(gap);
         }
         self.answers.add(before, self.output.len());
         self.limit_long_paths(record.len(), view);

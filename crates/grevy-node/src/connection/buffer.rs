@@ -1,14 +1,13 @@
 //! The bytes that a connection has to send.
 
 use super::Frames;
-use super::listing::Lent;
 use crate::events::SharedFrames;
-use crate::reads::{Gap, Names};
+use crate::reads::{Entries, Gap};
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use grevy_tree::LongData;
+use grevy_tree::{ListPiece, LongData};
 
 /// Events do not make a tail grow that has so many bytes. A few bytes would double the memory of a long answer, and copy it.
 const LONG_TAIL: usize = 64 << 10;
@@ -67,6 +66,16 @@ pub enum Chunk {
     Unique(usize),
     /// These bytes equal the start, and replace it.
     Equal(Arc<[u8]>),
+}
+
+impl From<LongData> for Piece {
+    fn from(data: LongData) -> Self {
+        Self::Data(Box::new(Data {
+            counted: data.share_of_memory(),
+            data,
+            is_waived: false,
+        }))
+    }
 }
 
 impl Piece {
@@ -237,23 +246,22 @@ impl OutputBuffer {
         pieces.any(|piece| matches!(piece, Piece::Data(it) if it.is_waived && it.counted > 0))
     }
 
-    /// Fills a gap in the tail with pieces. Names come from the `lent` ones, as far as these are still right.
-    pub(super) fn fill(&mut self, gap: Gap<'_>, mut lent: Option<&mut Lent>) {
+    /// Fills a gap in the tail with pieces.
+    pub(super) fn fill(&mut self, gap: Gap) {
         match gap {
             Gap::Data { .. } if self.copies_data() => gap.copy_into(&mut self.tail),
-            Gap::Data { at, data } => self.split_tail(at).push(Piece::Data(Box::new(Data {
-                counted: data.share_of_memory(),
-                data,
-                is_waived: false,
-            }))),
+            Gap::Data { at, data } => self.split_tail(at).push(data.into()),
             Gap::Lists(lists) => {
                 let (earlier, mut done) = (self.earlier.get_or_insert_default(), 0);
-                for Names { at, parent } in lists {
+                for Entries { at, pieces } in lists {
                     earlier.push(Piece::Own(self.tail[done..at].to_vec()));
                     done = at;
-                    let listing = lent.as_mut().and_then(|lent| lent.take(&parent));
-                    let names = listing.unwrap_or_default().finish(&parent);
-                    names.for_each(|names| earlier.push(Piece::Own(names)));
+                    for piece in pieces {
+                        earlier.push(match piece {
+                            ListPiece::Copied(bytes) => Piece::Own(bytes),
+                            ListPiece::Shared(data) => data.into(),
+                        });
+                    }
                 }
                 self.tail.drain(..done);
             }

@@ -4,12 +4,14 @@
 //! and the tree is not locked for long.
 
 use super::{
-    Caller, Failure, Gap, Gaps, LIST_ENTRY, STAT, add_watch, check, expected_of_children,
-    expected_of_one, list_children, readable, record,
+    Aids, Caller, Failure, Gap, Gaps, LIST_ENTRY, STAT, VERY_LONG_LIST, add_watch, check,
+    expected_of_children, expected_of_one, list_children, readable, record,
 };
+use crate::config::NodeConfig;
 use crate::connection::View;
 use crate::dialect::{SpokenDialect, Told};
 use crate::watches::Watches;
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use grevy_proto::dialect::{FilteredList, Kind, ListWithStatAndData, Recursive, judge};
 use grevy_proto::multi::MultiHeader;
@@ -18,7 +20,7 @@ use grevy_proto::request::{Check, Read};
 use grevy_proto::{Decode, DecodeError, Encode, ErrorCode, OpCode, Reader, Stat};
 use grevy_tree::permission::Checker;
 use grevy_tree::watch::WatchMode;
-use grevy_tree::{EphemeralType, Znode};
+use grevy_tree::{Columns, Details, Listing, Tree, Znode};
 
 /// A list with data may be this many times as long as the answers that are limited.
 const LONG_LISTS: usize = 4;
@@ -58,118 +60,111 @@ pub(super) fn tell(caller: &mut Caller<'_>, told: Told) -> Result<(), Failure> {
 }
 
 /// Answers one of the reads that only the dialect has.
-pub(super) fn answer<'t, W: Watches>(
+pub(super) fn answer<W: Watches>(
     caller: &mut Caller<'_>,
-    checker: &Checker,
+    aids: &mut Aids<'_>,
     op: OpCode,
     reader: &mut Reader<'_>,
-    view: View<'t, W>,
-) -> Result<Option<Gap<'t>>, Failure> {
+    view: View<'_, W>,
+) -> Result<Option<Gap>, Failure> {
     match op {
         OpCode::FilteredList => {
-            let list = FilteredList::decode(reader)?;
-            let (znode, children) = listed(caller, checker, &list, false, view)?;
-            return Ok(encode_list(caller, znode, children.as_deref()));
+            let request = FilteredList::decode(reader)?.into();
+            return list(caller, aids, &request, false, view);
         }
         OpCode::ListWithStatAndData => {
             let request = ListWithStatAndData::decode(reader)?;
-            list_with_stat_and_data(caller, checker, &request, view)?;
+            return list(caller, aids, &request, true, view);
         }
         OpCode::ListRecursive => {
             let request = Recursive::decode(reader)?;
-            list_recursive(caller, checker, &request, view)?;
+            list_recursive(caller, aids.checker, &request, view)?;
         }
-        _ => check_alone(caller, checker, op, reader, view)?,
+        _ => check_alone(caller, aids.checker, op, reader, view)?,
     }
     Ok(None)
 }
 
-/// Returns the znode and the children to list; `None`: all, of which nothing but the name is told.
-/// Everything else needs the permission to read each child.
-fn listed<'t, W: Watches>(
-    caller: &mut Caller<'_>,
-    checker: &Checker,
-    list: &FilteredList<'_>,
-    tells_more: bool,
-    view: View<'t, W>,
-) -> Result<(Znode<'t>, Option<Vec<Znode<'t>>>), ErrorCode> {
-    let znode = readable(caller, checker, &list.path, view)?;
-    let children = match list.kind {
-        Kind::All if !tells_more => None,
-        kind => {
-            caller.looked_at += znode.child_count();
-            let mut children = Vec::new();
-            for child in znode.child_znodes() {
-                check(caller, checker, &child, view)?;
-                let is_ephemeral = matches!(child.kind(), EphemeralType::Ephemeral(_));
-                if kind == Kind::All || is_ephemeral == (kind == Kind::Ephemeral) {
-                    children.push(child);
-                }
-            }
-            Some(children)
-        }
+/// Returns the details that a list needs of each child; `None` if it has nothing but all names.
+pub(super) fn details_of(
+    request: &ListWithStatAndData<'_>,
+    config: &NodeConfig,
+) -> Option<Details> {
+    let ephemeral = match request.list.kind {
+        Kind::All => None,
+        kind => Some(kind == Kind::Ephemeral),
     };
-    if list.watch {
-        add_watch(caller, &list.path, WatchMode::Child, view);
-    }
-    Ok((znode, children))
+    (ephemeral.is_some() || request.stat || request.data).then_some(Details {
+        ephemeral,
+        stats: request.stat,
+        data: request.data.then_some(config.output_limit * LONG_LISTS),
+    })
 }
 
-fn encode_list<'t>(
+/// Appends the children's names and the parent's metadata. With `has_columns`, the children's metadata and data follow.
+fn list<W: Watches>(
     caller: &mut Caller<'_>,
-    znode: Znode<'t>,
-    children: Option<&[Znode<'_>]>,
-) -> Option<Gap<'t>> {
-    let gap = match children {
-        None => list_children(znode, caller.output),
-        Some(children) => {
-            encode_len(children.len(), caller.output);
-            for child in children {
-                child.name().encode(caller.output);
-            }
-            None
+    aids: &mut Aids<'_>,
+    request: &ListWithStatAndData<'_>,
+    has_columns: bool,
+    view: View<'_, W>,
+) -> Result<Option<Gap>, Failure> {
+    let parent = readable(caller, aids.checker, &request.list.path, view)?;
+    let (mut gaps, mut columns, mut is_long) = (Gaps::default(), Columns::default(), false);
+    if let Some(details) = details_of(request, view.config) {
+        (columns, is_long) = copy_details(caller, aids, parent, details, view)?;
+        gaps.list(columns.children, columns.names, is_long, caller.output);
+    } else {
+        let gap = list_children(parent, aids, caller.output);
+        gaps.add(gap, caller.output);
+    }
+    parent.stat().encode(caller.output);
+    if has_columns {
+        for (is_wanted, pieces) in [(request.stat, columns.stats), (request.data, columns.data)] {
+            let count = if is_wanted { columns.children } else { 0 };
+            gaps.list(count, pieces, is_long, caller.output);
         }
+    }
+    if request.list.watch {
+        add_watch(caller, &request.list.path, WatchMode::Child, view);
+    }
+    Ok(gaps.together())
+}
+
+/// Returns the entries of a list with details, which needs the permission to read each child.
+/// Also tells whether the entries should stay in their pieces.
+fn copy_details<W>(
+    caller: &mut Caller<'_>,
+    aids: &mut Aids<'_>,
+    parent: Znode<'_>,
+    details: Details,
+    view: View<'_, W>,
+) -> Result<(Columns, bool), ErrorCode> {
+    caller.looked_at += parent.child_count();
+    let lent = (aids.lent.as_mut()).and_then(|lent| lent.take(&parent, Some(details)));
+    let was_lent = lent.is_some();
+    let mut listing = lent.unwrap_or_else(|| Listing::with(Some(details)));
+    let is_whole = listing.complete(&parent);
+    let len = listing.encoded_len();
+    let may_read = |acl| view.config.may_read(aids.checker, acl, caller.ids);
+    let refusal = if !listing.access_lists(&parent).all(may_read) {
+        ErrorCode::NoAuth
+    } else if !is_whole || details.data.is_some_and(|most| len > most) {
+        TOO_LONG
+    } else {
+        return Ok((listing.into_columns(), was_lent || len >= VERY_LONG_LIST));
     };
-    znode.stat().encode(caller.output);
-    gap
+    // The copy counts for the limit of a multiRead all the same.
+    caller.looked_at += len / LIST_ENTRY;
+    // The lender frees the copy after the tree is unlocked.
+    if let Some(lent) = aids.lent.as_mut().filter(|_| was_lent) {
+        lent.put(listing);
+    }
+    Err(refusal)
 }
 
 fn encode_len(len: usize, out: &mut Vec<u8>) {
     i32::try_from(len).unwrap_or(i32::MAX).encode(out);
-}
-
-fn list_with_stat_and_data<W: Watches>(
-    caller: &mut Caller<'_>,
-    checker: &Checker,
-    request: &ListWithStatAndData<'_>,
-    view: View<'_, W>,
-) -> Result<(), Failure> {
-    let ListWithStatAndData { list, stat, data } = request;
-    let start = caller.output.len();
-    let (znode, children) = listed(caller, checker, list, *stat || *data, view)?;
-    if let Some(gap) = encode_list(caller, znode, children.as_deref()) {
-        gap.copy_into(caller.output);
-    }
-    let children = children.unwrap_or_default();
-    let with_stat = if *stat { &children[..] } else { &[] };
-    encode_len(with_stat.len(), caller.output);
-    for child in with_stat {
-        child.stat().encode(caller.output);
-    }
-    let with_data = if *data { &children[..] } else { &[] };
-    encode_len(with_data.len(), caller.output);
-    let each = with_data.iter().map(|it| size_of::<i32>() + it.data_len());
-    let len = each.sum();
-    if len > 0 && caller.output.len() - start + len > view.config.output_limit * LONG_LISTS {
-        // The rest of a multiRead is refused, too.
-        caller.looked_at += len / LIST_ENTRY;
-        return Err(TOO_LONG.into());
-    }
-    caller.output.reserve(len);
-    for child in with_data {
-        child.data().encode(caller.output);
-    }
-    Ok(())
 }
 
 /// Lists the paths of the descendants, level by level. Leaves out those that may not be read, with
@@ -184,13 +179,13 @@ fn list_recursive<W: Watches>(
     let start = caller.output.len();
     encode_len(0, caller.output);
     // The znodes whose children follow, each with the place of its path in the answer.
-    let mut found: Vec<(Znode<'_>, usize, usize)> = Vec::new();
-    let mut next = 0;
+    let mut parents: VecDeque<(Znode<'_>, usize, usize)> = VecDeque::new();
+    let mut found = 0;
     let top_path = request.path.strip_suffix('/').unwrap_or(&request.path);
     let (mut parent, mut place) = (top, None);
     'all: loop {
         for child in parent.child_znodes() {
-            if found.len() >= request.limit() {
+            if found >= request.limit() {
                 break 'all;
             }
             caller.looked_at += 1;
@@ -200,7 +195,7 @@ fn list_recursive<W: Watches>(
             if check(caller, checker, &child, view).is_err() {
                 continue;
             }
-            let (name, out) = (child.name(), &mut *caller.output);
+            let (name, out) = (child.name_bytes(), &mut *caller.output);
             let parent_len = match place {
                 Some((_, len)) => len,
                 None => top_path.len(),
@@ -213,16 +208,18 @@ fn list_recursive<W: Watches>(
                 None => out.extend_from_slice(top_path.as_bytes()),
             }
             out.push(b'/');
-            out.extend_from_slice(name.as_bytes());
-            found.push((child, at, len));
+            out.extend_from_slice(name);
+            found += 1;
+            if child.child_count() > 0 {
+                parents.push_back((child, at, len));
+            }
         }
-        let Some(&(znode, at, len)) = found.get(next) else {
+        let Some((znode, at, len)) = parents.pop_front() else {
             break;
         };
         (parent, place) = (znode, Some((at, len)));
-        next += 1;
     }
-    let count = i32::try_from(found.len()).unwrap_or(i32::MAX);
+    let count = i32::try_from(found).unwrap_or(i32::MAX);
     caller.output[start..start + 4].copy_from_slice(&count.to_be_bytes());
     Ok(())
 }
@@ -252,12 +249,12 @@ fn check_alone<W: Watches>(
 
 /// Answers several reads from one state. Each sets its watch. One that fails is answered with its own
 /// operation and its error alone, where ZooKeeper sends the operation -1 and the error twice.
-pub(super) fn multi_read<'t, W: Watches>(
+pub(super) fn multi_read<W: Watches>(
     caller: &mut Caller<'_>,
-    checker: &Checker,
+    aids: &mut Aids<'_>,
     reader: &mut Reader<'_>,
-    view: View<'t, W>,
-) -> Result<Option<Gap<'t>>, Failure> {
+    view: View<'_, W>,
+) -> Result<Option<Gap>, Failure> {
     let (start, mut gaps) = (caller.output.len(), Gaps::default());
     loop {
         let header = MultiHeader::decode(reader)?;
@@ -278,7 +275,7 @@ pub(super) fn multi_read<'t, W: Watches>(
         };
         let at = caller.output.len();
         MultiHeader::result(shown).encode(caller.output);
-        match record(caller, checker, op, reader, view) {
+        match record(caller, aids, op, reader, view) {
             Ok(gap) => gaps.add(gap, caller.output),
             Err(Failure(ErrorCode::MarshallingError)) => {
                 return Err(ErrorCode::MarshallingError.into());
@@ -349,18 +346,11 @@ fn expected_of_part<W>(
         OpCode::FilteredList => STAT + names(&FilteredList::decode(reader)?.path) + own,
         OpCode::ListWithStatAndData => {
             let request = ListWithStatAndData::decode(reader)?;
-            let data = match request.data {
-                true => view.tree.longest_data(),
-                false => 0,
+            let details = details_of(&request, view.config);
+            let most = match (view.tree.get(&request.list.path), details) {
+                (Some(parent), Some(details)) => expected_of_details(parent, details, view.tree),
+                (parent, _) => parent.map_or(0, expected_of_children),
             };
-            let most = view.tree.get(&request.list.path).map_or(0, |znode| {
-                let data = znode
-                    .child_count()
-                    .saturating_mul(data)
-                    .min(znode.descendant_data_len());
-                let others = data.saturating_add(znode.child_count() * STAT);
-                others.saturating_add(expected_of_children(znode))
-            });
             STAT + own + most.min(view.config.output_limit)
         }
         OpCode::ListRecursive => {
@@ -376,4 +366,13 @@ fn expected_of_part<W>(
         }
         _ => STAT,
     })
+}
+
+/// Estimates the length of a list with details, rather too high than too low.
+pub(super) fn expected_of_details(parent: Znode<'_>, details: Details, tree: &Tree) -> usize {
+    let count = parent.child_count();
+    let stats = count * STAT * usize::from(details.stats || details.data.is_some());
+    let data = details.data.map_or(0, |_| tree.longest_data());
+    let data = count.saturating_mul(data).min(parent.descendant_data_len());
+    data.saturating_add(stats + expected_of_children(parent))
 }

@@ -2,27 +2,24 @@
 
 use alloc::vec::Vec;
 use grevy_proto::Encode as _;
-use grevy_tree::{LongData, Znode};
-
-/// Bytes of a length in an answer.
-const LEN: usize = size_of::<i32>();
+use grevy_tree::{ListPiece, LongData, Znode};
 
 /// The parts that an answer lacks.
-pub(crate) enum Gap<'t> {
+pub(crate) enum Gap {
     /// Data, and their place in the output.
     Data { at: usize, data: LongData },
-    /// Names of children, in the order of their places.
-    Lists(Vec<Names<'t>>),
+    /// Entries of lists, in the order of their places.
+    Lists(Vec<Entries>),
 }
 
-/// The names of a znode's children, without their number.
-pub(crate) struct Names<'t> {
+/// The entries of a list, without their number.
+pub(crate) struct Entries {
     /// Their place in the output.
     pub at: usize,
-    pub parent: Znode<'t>,
+    pub pieces: Vec<ListPiece>,
 }
 
-impl<'t> Gap<'t> {
+impl Gap {
     /// Appends the record of a getData without its data.
     #[cold]
     pub(super) fn of_data(znode: &Znode<'_>, data: LongData, output: &mut Vec<u8>) -> Self {
@@ -33,19 +30,11 @@ impl<'t> Gap<'t> {
         Self::Data { at, data }
     }
 
-    /// Appends a list of children without their names.
-    #[cold]
-    pub(super) fn of_names(parent: Znode<'t>, output: &mut Vec<u8>) -> Self {
-        parent.stat().num_children.encode(output);
-        let at = output.len();
-        Self::Lists(alloc::vec![Names { at, parent }])
-    }
-
     /// Number of bytes that are left out.
     pub(super) fn len(&self) -> usize {
         match self {
             Self::Data { data, .. } => data.bytes().len(),
-            Self::Lists(lists) => lists.iter().map(|it| names_len(it.parent)).sum(),
+            Self::Lists(lists) => lists.iter().map(|it| len_of(&it.pieces)).sum(),
         }
     }
 
@@ -60,12 +49,10 @@ impl<'t> Gap<'t> {
         match self {
             Self::Data { data, .. } => output.extend_from_slice(data.bytes()),
             Self::Lists(lists) => {
-                for Names { at, parent } in lists {
+                for Entries { at, pieces } in lists {
                     output.extend_from_slice(&behind[done..at - first]);
                     done = at - first;
-                    // The list begins with its number again.
-                    output.truncate(output.len() - LEN);
-                    parent.encode_children(output);
+                    append(&pieces, output);
                 }
             }
         }
@@ -73,17 +60,17 @@ impl<'t> Gap<'t> {
     }
 }
 
-/// The gaps in the parts of a multiRead.
+/// The gaps in an answer with several lists or parts.
 #[derive(Default)]
-pub(super) struct Gaps<'t> {
-    lists: Vec<Names<'t>>,
+pub(super) struct Gaps {
+    lists: Vec<Entries>,
     /// Number of bytes that are left out.
     pub len: usize,
 }
 
-impl<'t> Gaps<'t> {
+impl Gaps {
     /// Adds the gap of the last part. Data are copied at once.
-    pub fn add(&mut self, gap: Option<Gap<'t>>, output: &mut Vec<u8>) {
+    pub fn add(&mut self, gap: Option<Gap>, output: &mut Vec<u8>) {
         let len = gap.as_ref().map_or(0, Gap::len);
         match gap {
             Some(Gap::Lists(lists)) => {
@@ -95,12 +82,28 @@ impl<'t> Gaps<'t> {
         }
     }
 
-    pub fn together(self) -> Option<Gap<'t>> {
+    /// Appends a list of `count` entries. Leaves the entries out if `is_long`.
+    pub fn list(&mut self, count: usize, pieces: Vec<ListPiece>, is_long: bool, out: &mut Vec<u8>) {
+        i32::try_from(count).unwrap_or(i32::MAX).encode(out);
+        if is_long && count > 0 {
+            self.len += len_of(&pieces);
+            let at = out.len();
+            self.lists.push(Entries { at, pieces });
+        } else {
+            append(&pieces, out);
+        }
+    }
+
+    pub fn together(self) -> Option<Gap> {
         (!self.lists.is_empty()).then_some(Gap::Lists(self.lists))
     }
 }
 
-/// Returns the bytes of all children's names in a list.
-pub(super) fn names_len(parent: Znode<'_>) -> usize {
-    parent.child_count() * LEN + parent.child_names_len()
+fn len_of(pieces: &[ListPiece]) -> usize {
+    pieces.iter().map(|piece| piece.bytes().len()).sum()
+}
+
+fn append(pieces: &[ListPiece], output: &mut Vec<u8>) {
+    output.reserve(len_of(pieces));
+    (pieces.iter()).for_each(|piece| output.extend_from_slice(piece.bytes()));
 }

@@ -1,48 +1,59 @@
-//! Finds the very long lists of names that a request asks for, so that these can be copied before the answer is made.
+//! Finds the lists in a very long answer, so that these can be copied before the answer is made.
 
-use super::gap::names_len;
+use super::dialect::{details_of, expected_of_details};
 use super::{VERY_LONG_LIST, expected_of_children};
 use crate::connection::View;
 use alloc::borrow::Cow;
-use alloc::string::String;
-use alloc::vec::Vec;
-use grevy_proto::dialect::{FilteredList, Kind, ListWithStatAndData, Recursive};
+use grevy_proto::dialect::{FilteredList, ListWithStatAndData, Recursive};
 use grevy_proto::multi::MultiHeader;
 use grevy_proto::request::Read;
 use grevy_proto::{Decode as _, Id, OpCode, Reader};
-use grevy_tree::Znode;
 use grevy_tree::permission::Checker;
+use grevy_tree::{Details, Listings};
 
-pub(super) fn has_long_list(parent: Znode<'_>) -> bool {
-    expected_of_children(parent) >= VERY_LONG_LIST
-}
+/// A list is copied ahead from this expected length on: 10 children. Shorter ones are as quick to copy as to check.
+const SHORTEST: usize = 500;
 
-/// Returns the parents' paths for all very long lists of nothing but names that a client with these identities gets.
-pub(crate) fn parents_of_long_lists<W>(
+/// The parent's path of a list, and the list's details.
+type Wanted<'r> = (Cow<'r, str>, Option<Details>);
+
+/// Returns the lists that a client with these identities gets, if these are very long together.
+pub(crate) fn long_lists<W>(
     op: OpCode,
     mut reader: Reader<'_>,
     ids: &[Id],
     view: View<'_, W>,
-) -> Vec<String> {
-    let (checker, mut parents, mut len) = (Checker::for_one_client(), Vec::new(), 0);
+) -> Listings {
+    let (checker, mut lists) = (Checker::for_one_client(), Listings::default());
+    let (mut len, mut work) = (0usize, 0usize);
     let mut next = match op {
         OpCode::MultiRead => next_part(&mut reader),
         op => Some(op),
     };
     // A longer answer is refused.
     while len <= view.config.output_limit
-        && let Some(listed) = next.and_then(|op| listed_by(op, &mut reader))
+        && let Some(wanted) = next.and_then(|op| wanted_by(op, &mut reader, view))
     {
-        if let Some(path) = listed
-            && let Some(parent) = view.tree.get(&path).filter(|it| has_long_list(*it))
+        if let Some((path, details)) = wanted
+            && let Some(parent) = view.tree.get(&path)
+            && let expected = details.map_or_else(
+                || expected_of_children(parent),
+                |details| expected_of_details(parent, details, view.tree),
+            )
+            && expected >= SHORTEST
             && view.config.may_read(&checker, parent.access(), ids)
         {
-            len += names_len(parent);
-            parents.push(path.into_owned());
+            let names = parent.child_count() * size_of::<i32>() + parent.child_names_len();
+            len = len.saturating_add(details.map_or(names, |_| expected));
+            work = work.saturating_add(expected);
+            lists.push(path.into_owned(), details);
         }
         next = next_part(&mut reader).filter(|_| op == OpCode::MultiRead);
     }
-    parents
+    match work >= VERY_LONG_LIST {
+        true => lists,
+        false => Listings::default(),
+    }
 }
 
 fn next_part(reader: &mut Reader<'_>) -> Option<OpCode> {
@@ -50,16 +61,25 @@ fn next_part(reader: &mut Reader<'_>) -> Option<OpCode> {
     OpCode::from_wire(header.op)
 }
 
-/// Decodes a read, and returns its path if the read lists nothing but all names. `None`: the read is malformed, or of another kind.
-fn listed_by<'r>(op: OpCode, reader: &mut Reader<'r>) -> Option<Option<Cow<'r, str>>> {
-    let of_all = |list: FilteredList<'r>| (list.kind == Kind::All).then_some(list.path);
-    let listed = match op {
-        OpCode::GetChildren | OpCode::GetChildren2 => Read::decode(reader).map(|it| Some(it.path)),
-        OpCode::FilteredList => FilteredList::decode(reader).map(of_all),
+/// Decodes a read, and returns the list of children that it wants, if any. `None`: the read is malformed, or of another kind.
+fn wanted_by<'r, W>(
+    op: OpCode,
+    reader: &mut Reader<'r>,
+    view: View<'_, W>,
+) -> Option<Option<Wanted<'r>>> {
+    let of_keeper = |request: ListWithStatAndData<'r>| {
+        let details = details_of(&request, view.config);
+        Some((request.list.path, details))
+    };
+    let wanted = match op {
+        OpCode::GetChildren | OpCode::GetChildren2 => {
+            Read::decode(reader).map(|it| Some((it.path, None)))
+        }
+        OpCode::FilteredList => FilteredList::decode(reader).map(|it| of_keeper(it.into())),
+        OpCode::ListWithStatAndData => ListWithStatAndData::decode(reader).map(of_keeper),
         OpCode::GetData | OpCode::Exists => Read::decode(reader).map(|_| None),
-        OpCode::ListWithStatAndData => ListWithStatAndData::decode(reader).map(|_| None),
         OpCode::ListRecursive => Recursive::decode(reader).map(|_| None),
         _ => return None,
     };
-    listed.ok()
+    wanted.ok()
 }

@@ -432,17 +432,29 @@ impl World {
         self.clients.with(client, |c| c.answer_waiting(self.view()));
     }
 
-    /// The znodes whose children a shell would copy ahead for this request.
+    /// The znodes whose children's names a shell would copy ahead for this request.
     pub fn parents_to_list(
         &self,
         client: ClientId,
         op: OpCode,
         record: &impl Encode,
     ) -> Vec<String> {
-        let (xid, op) = (Xid(1), op.wire());
-        let frame = [RequestHeader { xid, op }.to_bytes(), record.to_bytes()].concat();
+        let frame = unsent_frame(op, record);
         let ask = |conn: &mut Connection| conn.parents_to_list(&frame, self.view());
         self.clients.with(client, ask).expect("it is connected")
+    }
+
+    /// Copies ahead for this request like a shell, and lends the copies to the connection. Returns the number of lists.
+    pub fn copy_ahead(&self, client: ClientId, op: OpCode, record: &impl Encode) -> usize {
+        let copy = |conn: &mut Connection| {
+            conn.lend(None);
+            let mut lists = conn.lists_to_copy(&unsent_frame(op, record), self.view());
+            while lists.advance(&self.tree) {}
+            let count = lists.wanted().count();
+            conn.lend(Some(lists.into()));
+            count
+        };
+        self.clients.with(client, copy).expect("it is connected")
     }
 
     /// Copies the children of these znodes, and lends them to the connection.
@@ -545,4 +557,9 @@ impl Shell for World {
             other => panic!("a server that runs alone asks for {other:?}"),
         }
     }
+}
+
+fn unsent_frame(op: OpCode, record: &impl Encode) -> Vec<u8> {
+    let (xid, op) = (Xid(1), op.wire());
+    [RequestHeader { xid, op }.to_bytes(), record.to_bytes()].concat()
 }

@@ -3,6 +3,7 @@
 use crate::client::{Client, request_frame};
 use crate::ensemble::Ensemble;
 use crate::test_server::{NEIGHBOURS, TestServer};
+use grevy_proto::dialect::{FEATURE_FLAGS, FilteredList, Kind, ListWithStatAndData};
 use grevy_proto::multi::{MultiHeader, MultiOp, encode_multi};
 use grevy_proto::reply::ReplyHeader;
 use grevy_proto::request::{Read, SetData, SetWatches};
@@ -301,6 +302,49 @@ fn a_very_long_list_is_that_of_one_moment_while_children_are_deleted() {
                 "after {gone} deletions"
             );
             assert_eq!(count, stat.num_children);
+        }
+    });
+}
+
+#[test]
+fn a_very_long_list_with_data_is_that_of_one_moment_while_children_are_set() {
+    const CHILDREN: usize = 400;
+    // Sets jump through the list. Every third value is long enough to be shared with the tree.
+    let child = |turn: usize| format!("{:03}", turn * 97 % CHILDREN);
+    let value = |turn: usize| vec![turn as u8; [40_000, 9_000, 10][turn % 3]];
+    let server = TestServer::new("very-long-data", "forceSync=no\ngrevy.clickhouse=true\n");
+    let [mut writer, mut reader] = [(); 2].map(|()| Client::connect(server.address));
+    assert_eq!(reader.get(FEATURE_FLAGS), ErrorCode::Ok);
+    writer.create("/n", b"", 0);
+    (0..CHILDREN).for_each(|turn| writer.create(&format!("/n/{}", child(turn)), &value(turn), 0));
+    let (path, watch, kind, stat, data) = ("/n".into(), false, Kind::All, true, true);
+    let list = FilteredList { path, watch, kind };
+    let list = request_frame(Xid(1), OpCode::ListWithStatAndData, |out| {
+        ListWithStatAndData { list, stat, data }.encode(out)
+    });
+    std::thread::scope(|scope| {
+        let setting = scope.spawn(|| {
+            for turn in CHILDREN..8 * CHILDREN {
+                let code = writer.set(&format!("/n/{}", child(turn)), &value(turn));
+                assert_eq!(code, ErrorCode::Ok);
+            }
+        });
+        while !setting.is_finished() {
+            reader.stream.write_all(&list).expect("it is taken");
+            let answer = reader.receive();
+            let mut record = Reader::new(&answer);
+            ReplyHeader::decode(&mut record).expect("a header");
+            let names = Vec::<Box<str>>::decode(&mut record).expect("names");
+            Stat::decode(&mut record).expect("the parent's metadata");
+            let stats = Vec::<Stat>::decode(&mut record).expect("metadata");
+            assert_eq!(record.int(), Ok(CHILDREN as i32));
+            let sets: usize = stats.iter().map(|it| it.version as usize).sum();
+            // The children are in the order of their first turns.
+            for (first, name) in names.iter().enumerate() {
+                let turn = first + (sets + CHILDREN - 1 - first) / CHILDREN * CHILDREN;
+                assert_eq!(**name, child(turn));
+                assert!(record.buffer() == Ok(Some(&*value(turn))), "turn {turn}");
+            }
         }
     });
 }

@@ -111,3 +111,90 @@ fn lists_that_are_copied_ahead_count_for_the_limit_of_a_multi_read() {
         assert_eq!(code, refusal);
     }
 }
+
+fn with_details(path: &str, kind: Kind) -> ListWithStatAndData<'_> {
+    let (list, stat, data) = (list(path, kind), true, true);
+    ListWithStatAndData { list, stat, data }
+}
+
+/// Returns the body of a list with all details, made from the answers to single requests.
+fn details_one_by_one(world: &mut World, client: ClientId, parent: &str) -> Vec<u8> {
+    let head = ask(world, client, OpCode::GetChildren2, &read(parent)).body;
+    let (mut stats, mut data) = (head[..4].to_vec(), head[..4].to_vec());
+    for name in names(&head) {
+        let path = format!("{parent}/{name}");
+        let body = ask(world, client, OpCode::GetData, &read(&path)).body;
+        let (value, stat) = body.split_at(body.len() - Stat::default().to_bytes().len());
+        data.extend_from_slice(value);
+        stats.extend_from_slice(stat);
+    }
+    [head, stats, data].concat()
+}
+
+#[test]
+fn details_that_are_copied_ahead_show_later_changes() {
+    let (mut world, client, names) = with_long_list();
+    let (other, _) = world.connect();
+    let path = |number: usize| format!("/a/{}", names[number]);
+    world.set(other, &path(7), &[7; 100_000]);
+    world.set(other, &path(900), &[9; 100_000]);
+    world.sync();
+    let (op, request) = (OpCode::ListWithStatAndData, with_details("/a", Kind::All));
+    assert_eq!(world.copy_ahead(client, op, &request), 1);
+    world.set(other, &path(900), b"short");
+    world.set(other, &path(1200), &[1; 50_000]);
+    world.delete(other, &path(1500));
+    create(&mut world, &[&format!("{}/below", path(300)), "/a/new~"]);
+    let expected = details_one_by_one(&mut world, other, "/a");
+    assert!(ask(&mut world, client, op, &request).body == expected);
+
+    let (op, request) = (OpCode::FilteredList, list("/a", Kind::Ephemeral));
+    assert_eq!(world.copy_ahead(client, op, &request), 1);
+    create(&mut world, &["/a/newer~"]);
+    let found = super::names(&ask(&mut world, client, op, &request).body);
+    assert_eq!(found, ["new~", "newer~"]);
+}
+
+#[test]
+fn a_child_that_is_hidden_before_or_after_its_copy_refuses_the_list() {
+    let (mut world, client, names) = with_long_list();
+    let (op, request) = (OpCode::ListWithStatAndData, with_details("/a", Kind::All));
+    world.copy_ahead(client, op, &request);
+    hide(&mut world, &format!("/a/{}", names[1000]));
+    assert_eq!(outcome(&mut world, client, op, &request), ErrorCode::NoAuth);
+    world.copy_ahead(client, op, &request);
+    assert_eq!(outcome(&mut world, client, op, &request), ErrorCode::NoAuth);
+}
+
+#[test]
+fn a_list_that_is_refused_as_too_long_sets_no_watch() {
+    let (mut world, client) = world();
+    create(&mut world, &["/a", "/a/large"]);
+    world.set(client, "/a/large", &vec![0; 500_000]);
+    let mut request = with_details("/a", Kind::All);
+    request.list.watch = true;
+    let code = outcome(&mut world, client, OpCode::ListWithStatAndData, &request);
+    assert_eq!(code, ErrorCode::BadArguments);
+    create(&mut world, &["/a/new"]);
+    assert!(world.frames(client).is_empty());
+}
+
+#[test]
+fn short_lists_are_copied_ahead_if_they_are_very_long_together() {
+    let mut world = World::new();
+    let (client, _) = world.connect();
+    create(&mut world, &["/a", "/few", "/few/only"]);
+    (0..100).for_each(|number| create(&mut world, &[&format!("/a/{number}")]));
+    let lists = |count| {
+        let and = |parts: Parts, _| parts.and(OpCode::GetChildren, &read("/a"));
+        let few = Parts::default().and(OpCode::GetChildren, &read("/few"));
+        (0..count).fold(few, and)
+    };
+    assert_eq!(world.copy_ahead(client, OpCode::MultiRead, &lists(399)), 0);
+    let request = lists(400);
+    assert_eq!(world.copy_ahead(client, OpCode::MultiRead, &request), 400);
+    world.delete(client, "/a/17");
+    let lent = ask(&mut world, client, OpCode::MultiRead, &request).body;
+    assert!(lent == ask(&mut world, client, OpCode::MultiRead, &request).body);
+    assert!(!lent.windows(6).any(|name| name == b"\0\0\0\x0217"));
+}

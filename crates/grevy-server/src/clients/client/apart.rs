@@ -11,7 +11,7 @@ use grevy_node::{CloseReason, Connection, Time, View, effort};
 use grevy_proto::dialect::alone;
 use grevy_proto::request::RequestHeader;
 use grevy_proto::{Decode as _, OpCode, Reader, SessionId};
-use grevy_tree::{Listing, Tree};
+use grevy_tree::{ListingStock, Listings, Tree};
 use parking_lot::MutexGuard;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -224,31 +224,30 @@ impl Client {
         }
     }
 
-    /// Handles the first frame. Copies the names of very long lists first, in slices, so that writes go on.
+    /// Handles the first frame. Copies very long lists first, in slices, so that writes go on.
     fn handle_long<'b>(&self, bytes: &'b [u8], since: Time) -> Asked<'b> {
         let handle = |spent| self.handle_frames(bytes, since, Most::OneLong { spent });
         let asked = handle(Duration::ZERO);
-        if asked.parents.is_empty() {
+        if asked.lists.is_empty() {
             return asked;
         }
         let began = self.shared.clock.time();
-        let listings = asked.parents.iter().map(|path| self.copy_names(path));
-        let listings = listings.collect();
-        self.wire().conn.lend_listings(Some(listings));
+        let stock = self.copy_lists(asked.lists);
+        self.wire().conn.lend(Some(stock));
         let asked = handle(self.shared.clock.time() - began);
-        // The leader, a parent or the permission may be gone by now.
-        self.wire().conn.lend_listings(None);
+        // The leader, a parent or the permission may be gone by now. No lock is held while the rest is freed.
+        let rest = self.wire().conn.lend(None);
+        drop(rest);
         asked
     }
 
-    fn copy_names(&self, parent: &str) -> Listing {
-        let mut listing = Listing::default();
+    fn copy_lists(&self, mut lists: Listings) -> ListingStock {
         let mut copy_slice = || {
             let (tree, _long) = self.shared.tree.read_long();
-            tree.get(parent).is_some_and(|it| listing.advance(&it))
+            lists.advance(&tree)
         };
         while copy_slice() {}
-        listing
+        lists.into()
     }
 
     /// Handles the first of the received requests, which has waited since `since`. Returns the rest to

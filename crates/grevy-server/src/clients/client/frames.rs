@@ -15,6 +15,7 @@ use grevy_node::missed::Ask;
 use grevy_node::read_ahead::ReadAhead;
 use grevy_node::{Action, Connection, Request, Time, View};
 use grevy_proto::{OpCode, SessionId};
+use grevy_tree::Listings;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -275,8 +276,8 @@ impl<'b> Frames<'_, 'b> {
             return Some(Next::Later);
         }
         if self.is_apart() {
-            self.asked.parents = self.wire.conn.parents_to_list(frame, self.view);
-            return (!self.asked.parents.is_empty()).then_some(Next::LongRead);
+            self.asked.lists = self.wire.conn.lists_to_copy(frame, self.view);
+            return (!self.asked.lists.is_empty()).then_some(Next::LongRead);
         }
         if !apart::takes_long(op, frame, &self.wire.conn, self.view) {
             return None;
@@ -426,8 +427,8 @@ pub(super) struct Asked<'b> {
     connect: Option<Connect>,
     /// A request for the events that the client has missed.
     look_back: Option<Ask>,
-    /// The paths of znodes whose very many children the next request lists. Their names are to be copied first.
-    pub(super) parents: Vec<String>,
+    /// The very long lists of the next answer, which are to be copied first.
+    pub(super) lists: Listings,
     pub(super) next: Next,
 }
 

@@ -1,0 +1,272 @@
+use super::*;
+use crate::long_data::LongData;
+use crate::tree::{Tree, TreeConfig};
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::vec;
+use core::ops::Range;
+use grevy_proto::txn::{CreateKind, CreateTxn, DeleteTxn, SetAclTxn, SetDataTxn, Txn, TxnHeader};
+use grevy_proto::{Acl, Encode as _, SessionId, Xid, Zxid};
+use proptest::prelude::*;
+
+/// Creates the znode if it is missing, and deletes it otherwise. Names that end with `~` are ephemeral.
+fn toggle(tree: &mut Tree, path: &str) {
+    let txn = match tree.get(path) {
+        Some(_) => Txn::Delete(DeleteTxn {
+            path: path.into(),
+            container: false,
+        }),
+        None => Txn::Create(CreateTxn {
+            path: path.into(),
+            data: None,
+            acl: vec![Acl::OPEN],
+            kind: CreateKind::Plain {
+                ephemeral: path.ends_with('~'),
+            },
+            parent_cversion: -1,
+        }),
+    };
+    apply(tree, &txn);
+}
+
+fn apply(tree: &mut Tree, txn: &Txn<'_>) {
+    let header = TxnHeader {
+        session: SessionId(1),
+        cxid: Xid(1),
+        zxid: Zxid(tree.last_zxid().0 + 1),
+        time: 0,
+        op: txn.op().wire(),
+    };
+    tree.apply(&header, txn, &mut |_| {});
+}
+
+/// Toggles the children of `/a` with these numbers.
+fn toggle_all(tree: &mut Tree, numbers: Range<usize>) {
+    numbers.for_each(|number| toggle(tree, &format!("/a/{number:04}")));
+}
+
+fn tree_with(numbers: Range<usize>) -> Tree {
+    let mut tree = Tree::new(TreeConfig {
+        hash_seed: 1,
+        extended_types: false,
+        emulate_353_ttl: false,
+        digest: false,
+    });
+    toggle(&mut tree, "/a");
+    toggle(&mut tree, "/b");
+    toggle_all(&mut tree, numbers);
+    tree
+}
+
+fn copied_from(tree: &Tree) -> Listing {
+    copied_with(None, tree)
+}
+
+fn copied_with(details: Option<Details>, tree: &Tree) -> Listing {
+    let mut listing = Listing::with(details);
+    while listing.advance(&tree.get("/a").unwrap()) {}
+    listing
+}
+
+/// Renews each part of a listing of `/a`. Returns the parts that were copied for that.
+fn outdated_parts(listing: &mut Listing, tree: &Tree) -> Vec<usize> {
+    let parent = tree.get("/a").unwrap();
+    listing.follow(&parent);
+    let (parts, mut copied) = (0..listing.parts.len(), listing.copied);
+    let is_copied = |part: &usize| {
+        listing.renew(*part, &parent);
+        core::mem::replace(&mut copied, listing.copied) < copied
+    };
+    parts.filter(is_copied).collect()
+}
+
+fn assert_is_present_list(listing: Listing, tree: &Tree) {
+    let (parent, mut expected) = (tree.get("/a").unwrap(), vec![]);
+    parent.encode_children(&mut expected);
+    let names: Vec<u8> = listing.finish(&parent).flatten().collect();
+    assert_eq!(names, expected[4..]);
+}
+
+proptest! {
+    #[test]
+    fn changes_between_slices_are_in_the_list(
+        children in 0..40usize,
+        steps in prop::collection::vec((0..4u8, 0..40usize), 0..200),
+    ) {
+        let (mut tree, mut listing) = (tree_with(0..children), Listing::default());
+        for (step, number) in steps {
+            match step {
+                0 => _ = listing.advance(&tree.get("/a").unwrap()),
+                1 => toggle(&mut tree, &format!("/b/{number}")),
+                _ => toggle_all(&mut tree, number..number + 1),
+            }
+        }
+        assert_is_present_list(listing, &tree);
+    }
+}
+
+#[test]
+fn the_end_copies_only_changed_parts() {
+    let mut tree = tree_with(0..100);
+    let mut listing = copied_from(&tree);
+    toggle_all(&mut tree, 41..42);
+    assert_eq!(outdated_parts(&mut listing, &tree), [10, 24]);
+}
+
+#[test]
+fn slices_end_although_all_children_keep_changing() {
+    let (mut tree, mut listing) = (tree_with(0..100), Listing::default());
+    let mut slices = 1;
+    while listing.advance(&tree.get("/a").unwrap()) {
+        (0..2).for_each(|_| toggle_all(&mut tree, 0..100));
+        slices += 1;
+    }
+    // The three rounds copy 25 parts: singly, by fours and by sixteens.
+    assert_eq!(slices, 25 + 7 + 2);
+    assert_is_present_list(listing, &tree);
+}
+
+#[test]
+fn copies_from_a_deleted_parent_or_another_tree_are_dropped() {
+    let mut tree = tree_with(0..100);
+    assert_is_present_list(copied_from(&tree), &tree_with(100..200));
+    let listing = copied_from(&tree);
+    toggle_all(&mut tree, 0..100);
+    (0..2).for_each(|_| toggle(&mut tree, "/a"));
+    toggle_all(&mut tree, 100..200);
+    assert_is_present_list(listing, &tree);
+}
+
+const EVERYTHING: Details = Details {
+    ephemeral: None,
+    stats: true,
+    data: Some(usize::MAX),
+};
+
+fn set(tree: &mut Tree, path: &str, len: usize) {
+    let set = SetDataTxn {
+        path: path.into(),
+        data: Some(vec![tree.last_zxid().0 as u8; len].into()),
+        version: 1,
+        reconfig: false,
+    };
+    apply(tree, &Txn::SetData(set));
+}
+
+fn joined(pieces: &[ListPiece]) -> Vec<u8> {
+    pieces.iter().flat_map(ListPiece::bytes).copied().collect()
+}
+
+/// Completes a listing of `/a`, and compares it with a list that is made child by child.
+fn assert_has_present_details(mut listing: Listing, details: Details, tree: &Tree) {
+    let parent = tree.get("/a").unwrap();
+    assert!(listing.complete(&parent));
+    let found: BTreeSet<_> = listing
+        .access_lists(&parent)
+        .map(|it| it[0].perms)
+        .collect();
+    let present = parent.child_znodes().map(|child| child.acl()[0].perms);
+    assert_eq!(found, present.collect());
+
+    let (mut children, mut names, mut stats, mut data) = (0, vec![], vec![], vec![]);
+    for child in parent.child_znodes() {
+        let is_ephemeral = child.stat().ephemeral_owner != SessionId::NONE;
+        if details.ephemeral != Some(!is_ephemeral) {
+            children += 1;
+            child.name().encode(&mut names);
+            (details.stats.then(|| child.stat()).iter()).for_each(|it| it.encode(&mut stats));
+            (details.data.iter()).for_each(|_| child.data().encode(&mut data));
+        }
+    }
+    assert_eq!(
+        listing.encoded_len(),
+        names.len() + stats.len() + data.len()
+    );
+    let columns = listing.into_columns();
+    assert_eq!(columns.children, children);
+    assert_eq!(joined(&columns.names), names);
+    assert_eq!(joined(&columns.stats), stats);
+    assert!(joined(&columns.data) == data);
+}
+
+proptest! {
+    #[test]
+    fn each_change_of_a_child_between_slices_is_in_the_details(
+        children in 0..12usize,
+        (ephemeral, stats, data) in any::<(Option<bool>, bool, bool)>(),
+        steps in prop::collection::vec((0..9u8, 0..12usize), 0..60),
+    ) {
+        let details = Details { ephemeral, stats, data: data.then_some(usize::MAX) };
+        let (mut tree, mut listing) = (tree_with(0..children), Listing::with(Some(details)));
+        for (turn, (step, number)) in steps.into_iter().enumerate() {
+            let path = format!("/a/{number:04}");
+            match step {
+                0 => toggle(&mut tree, &path),
+                1 => toggle(&mut tree, &format!("{path}~")),
+                2 => toggle(&mut tree, &format!("{path}/below")),
+                3 => set(&mut tree, &path, turn),
+                4 => set(&mut tree, &path, LongData::SHORTEST - 1 + turn % 3),
+                5 => {
+                    let acl = vec![Acl { perms: turn as i32 % 32, ..Acl::OPEN }];
+                    let set = SetAclTxn { path: path.into(), acl, version: 1 };
+                    apply(&mut tree, &Txn::SetAcl(set));
+                }
+                6 => _ = listing.complete(&tree.get("/a").unwrap()),
+                _ => _ = listing.advance(&tree.get("/a").unwrap()),
+            }
+        }
+        assert_has_present_details(listing, details, &tree);
+    }
+}
+
+#[test]
+fn a_set_outdates_one_part_of_the_details_and_no_names() {
+    let mut tree = tree_with(0..100);
+    let [mut names, mut details] = [None, Some(EVERYTHING)].map(|it| copied_with(it, &tree));
+    set(&mut tree, "/a/0041", 1);
+    assert_eq!(outdated_parts(&mut names, &tree), []);
+    assert_eq!(outdated_parts(&mut details, &tree), [20]);
+}
+
+#[test]
+fn long_data_are_shared_instead_of_copied() {
+    let mut tree = tree_with(0..3);
+    (0..3).for_each(|number| set(&mut tree, &format!("/a/{number:04}"), 1 << 20));
+    let listing = copied_with(Some(EVERYTHING), &tree);
+    assert!(listing.copied < 1000, "{} bytes", listing.copied);
+    assert_has_present_details(listing, EVERYTHING, &tree);
+}
+
+#[test]
+fn copying_stops_at_the_limit_for_data_and_goes_on_once_these_are_shorter() {
+    let mut tree = tree_with(0..100);
+    (0..100).for_each(|number| set(&mut tree, &format!("/a/{number:04}"), 1000));
+    let data = Some(10_000);
+    let details = Details { data, ..EVERYTHING };
+    let mut listing = copied_with(Some(details), &tree);
+    assert!(!listing.complete(&tree.get("/a").unwrap()));
+    assert!(listing.copied < 15_000, "{} bytes", listing.copied);
+    (0..100).for_each(|number| set(&mut tree, &format!("/a/{number:04}"), 10));
+    assert_has_present_details(listing, details, &tree);
+}
+
+#[test]
+fn short_lists_share_slices_and_early_ones_are_copied_again() {
+    let (mut tree, mut lists) = (tree_with(0..3), Listings::default());
+    toggle(&mut tree, "/b/only");
+    for path in ["/a", "/missing"].into_iter().chain(["/b"; 20]) {
+        lists.push(path.into(), None);
+    }
+    assert!(lists.advance(&tree));
+    toggle_all(&mut tree, 3..4);
+    let slices = core::iter::repeat_with(|| lists.advance(&tree));
+    // A slice copies two of the short lists, or checks four.
+    assert_eq!(slices.take_while(|goes_on| *goes_on).count(), 11 + 6);
+
+    let (mut stock, parent) = (ListingStock::from(lists), tree.get("/a").unwrap());
+    assert!(stock.take(&parent, Some(EVERYTHING)).is_none());
+    let mut listing = stock.take(&parent, None).unwrap();
+    assert_eq!(outdated_parts(&mut listing, &tree), []);
+    assert_is_present_list(listing, &tree);
+    assert!(stock.take(&parent, None).is_none());
+}
