@@ -19,9 +19,9 @@ mod answers;
 mod buffer;
 mod confirming;
 mod dialect;
+mod draft;
 mod handshake;
 mod identities;
-mod listing;
 mod looking_back;
 pub mod notebook;
 mod own_writes;
@@ -49,6 +49,7 @@ use crate::dialect::SpokenDialect;
 use crate::effort;
 use crate::missed::Ask;
 use crate::reads;
+use crate::reads::Drafted;
 use crate::request::{Request, named_path};
 use crate::time::Time;
 use crate::watches::Watches;
@@ -61,7 +62,7 @@ use core::time::Duration;
 use grevy_proto::reply::{ReplyHeader, encode_reply};
 use grevy_proto::request::RequestHeader;
 use grevy_proto::{Decode, ErrorCode, Id, OpCode, Reader, SessionId, Xid, Zxid};
-use grevy_tree::{ListingStock, Tree};
+use grevy_tree::Tree;
 use looking_back::LookingBack;
 use notebook::Notebook;
 use unanswered::{Submitted, Unanswered};
@@ -169,8 +170,8 @@ pub struct Connection {
     audit: Option<Box<Audit>>,
     /// Notes for the shell's statistics, while the shell lends them.
     notebook: Option<Box<Notebook>>,
-    /// See [`Connection::lend`].
-    listings: Option<Box<ListingStock>>,
+    /// See [`Connection::lend_draft`].
+    drafted: Option<Box<Drafted>>,
 }
 
 impl Connection {
@@ -209,7 +210,7 @@ impl Connection {
             stats: ConnectionStats::default(),
             audit: None,
             notebook: None,
-            listings: None,
+            drafted: None,
         }
     }
 

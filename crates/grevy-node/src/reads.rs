@@ -1,11 +1,16 @@
 //! Requests that a server answers by itself, from its own state. Source: `FinalRequestProcessor`.
 
 pub mod dialect;
+mod draft;
 mod gap;
 mod long_lists;
+mod multi;
+mod wanted;
 
+pub(crate) use draft::Request as DraftRequest;
+pub use draft::{AnswerDraft, Drafted};
 pub(crate) use gap::{Entries, Gap};
-pub(crate) use long_lists::long_lists;
+pub(crate) use long_lists::parents_of_long_lists;
 
 use crate::auth;
 use crate::connection::{ClientId, ConnectionStats, View};
@@ -17,7 +22,7 @@ use alloc::vec::Vec;
 use gap::Gaps;
 use grevy_proto::dialect::FEATURE_FLAGS;
 use grevy_proto::event::{EventType, encode_notification};
-use grevy_proto::multi::{MultiHeader, decode_read};
+use grevy_proto::multi::decode_read;
 use grevy_proto::reply::{GetDataResponse, ReplyHeader};
 use grevy_proto::request::{PathOnly, Read, SetWatches, SetWatches2, WatchOf};
 use grevy_proto::{
@@ -25,7 +30,7 @@ use grevy_proto::{
 };
 use grevy_tree::permission::Checker;
 use grevy_tree::watch::{CatchUp, WatchMode, WatcherId, WatcherType};
-use grevy_tree::{ListPiece, ListingStock, PathMaker, Tree, Znode};
+use grevy_tree::{Details, ListPiece, Listing, PathMaker, Tree, Znode};
 
 /// Whether [`answer`] handles the operation.
 pub fn is_read(op: OpCode) -> bool {
@@ -121,11 +126,11 @@ pub fn answer<W: Watches>(
 }
 
 /// Like [`answer`], but leaves out the long data of a getData, and the entries of very long lists.
-/// Lists come from the `lent` copies, as far as these are still right.
+/// Uses what is `drafted`, as far as that is still right.
 #[inline]
 pub(crate) fn answer_with_gap<W: Watches>(
     caller: &mut Caller<'_>,
-    lent: Option<&mut ListingStock>,
+    drafted: Option<&mut Drafted>,
     op: OpCode,
     xid: Xid,
     mut reader: Reader<'_>,
@@ -153,7 +158,13 @@ pub(crate) fn answer_with_gap<W: Watches>(
         Ok(()) if op == OpCode::Ping => Ok(None),
         Ok(()) => {
             let checker = &Checker::for_one_client();
-            record(caller, &mut Aids { checker, lent }, op, &mut reader, view)
+            record(
+                caller,
+                &mut Aids { checker, drafted },
+                op,
+                &mut reader,
+                view,
+            )
         }
         Err(error) => Err(error.into()),
     };
@@ -212,11 +223,10 @@ pub fn expected_len<W>(
             let count = view.tree.ephemerals_count_of(session);
             expected_of_list(count, view.tree.ephemeral_paths_len(session))
         }
-        OpCode::MultiRead => {
-            let reads = core::iter::from_fn(|| decode_read(&mut reader).ok()?);
-            let each = reads.map(|(op, read)| expected_of_one(op, &read, own, view));
-            each.sum()
-        }
+        OpCode::MultiRead => multi::sum_of_parts(reader, view, |reader| {
+            let (op, read) = decode_read(reader).ok()??;
+            Some(expected_of_one(op, &read, own, view))
+        }),
         // Events that the client has missed.
         OpCode::SetWatches | OpCode::SetWatches2 => len * 2,
         _ => STAT,
@@ -229,13 +239,15 @@ const AT_ONCE: usize = 64;
 /// Approximate length of a reply with metadata, and of an entry of a list, in bytes.
 const STAT: usize = 100;
 const LIST_ENTRY: usize = 50;
-/// Expected length from which on a list is made in pieces: 40,000 children.
+/// Estimates look up no data in a tree whose longest ones have at most so many bytes.
+const SMALL_DATA: usize = 1024;
+/// Expected length from which on an answer is made in pieces: 40,000 children.
 const VERY_LONG_LIST: usize = 2_000_000;
 
 fn expected_of_one<W>(op: OpCode, read: &Read<'_>, own: usize, view: View<'_, W>) -> usize {
     // Most trees have only small znodes, which need no lookup here.
     let longest = view.tree.longest_data().max(own);
-    if op == OpCode::GetData && longest <= 1024 {
+    if op == OpCode::GetData && longest <= SMALL_DATA {
         return STAT + longest;
     }
     let Read { path, .. } = read;
@@ -257,7 +269,14 @@ fn expected_of_list(entries: usize, text: usize) -> usize {
 /// Work that the parts of one answer share, or that was done ahead for them.
 struct Aids<'a> {
     checker: &'a Checker,
-    lent: Option<&'a mut ListingStock>,
+    drafted: Option<&'a mut Drafted>,
+}
+
+impl Aids<'_> {
+    /// Takes the draft's copy of a list.
+    fn take_listing(&mut self, parent: &Znode<'_>, details: Option<Details>) -> Option<Listing> {
+        self.drafted.as_mut()?.lists.take(parent, details)
+    }
 }
 
 /// Error code of a read that is answered without a record.
@@ -352,10 +371,7 @@ fn record<W: Watches>(
             count.encode(caller.output);
         }
         OpCode::GetEphemerals => get_ephemerals(caller, reader, view)?,
-        OpCode::MultiRead if *caller.speaks == SpokenDialect::Keeper => {
-            return dialect::multi_read(caller, aids, reader, view);
-        }
-        OpCode::MultiRead => return multi_read(caller, aids, reader, view),
+        OpCode::MultiRead => return multi::answer(caller, aids, reader, view),
         op if dialect::is_read(op) => return dialect::answer(caller, aids, op, reader, view),
         OpCode::AddWatch => {
             let WatchOf { path, kind } = WatchOf::decode(reader)?;
@@ -391,12 +407,12 @@ fn record<W: Watches>(
 
 /// Appends the list of a znode's children. Leaves out the names if these were copied ahead, or are very many.
 fn list_children(parent: Znode<'_>, aids: &mut Aids<'_>, output: &mut Vec<u8>) -> Option<Gap> {
-    let lent = aids.lent.as_mut().and_then(|lent| lent.take(&parent, None));
-    if lent.is_none() && expected_of_children(parent) < VERY_LONG_LIST {
+    let drafted = aids.take_listing(&parent, None);
+    if drafted.is_none() && expected_of_children(parent) < VERY_LONG_LIST {
         parent.encode_children(output);
         return None;
     }
-    let names = lent.unwrap_or_default().finish(&parent);
+    let names = drafted.unwrap_or_default().finish(&parent);
     let (names, mut gaps) = (names.map(ListPiece::Copied).collect(), Gaps::default());
     gaps.list(parent.child_count(), names, true, output);
     gaps.together()
@@ -468,63 +484,6 @@ fn get_ephemerals<W>(
     }
     out[start..start + 4].copy_from_slice(&count.to_be_bytes());
     Ok(())
-}
-
-/// Answers each read with a result of its own, all from one state.
-fn multi_read<W>(
-    caller: &mut Caller<'_>,
-    aids: &mut Aids<'_>,
-    reader: &mut Reader<'_>,
-    view: View<'_, W>,
-) -> Result<Option<Gap>, Failure> {
-    let (start, mut gaps) = (caller.output.len(), Gaps::default());
-    let mut reads = core::iter::from_fn(|| decode_read(reader).transpose());
-    let mut group = Vec::new();
-    loop {
-        group.clear();
-        for read in reads.by_ref().take(AT_ONCE) {
-            group.push(read?);
-        }
-        let paths = group.iter().map(|(_, read)| read.path.as_bytes());
-        view.tree.warm(paths);
-        for (op, read) in &group {
-            // A short request can name a long znode many times.
-            if caller.output.len() - start + gaps.len > view.config.output_limit {
-                return Err(ErrorCode::MarshallingError.into());
-            }
-            let gap = answer_part(caller, aids, *op, &read.path, view);
-            gaps.add(gap, caller.output);
-        }
-        if group.len() < AT_ONCE {
-            break;
-        }
-    }
-    MultiHeader::END.encode(caller.output);
-    Ok(gaps.together())
-}
-
-/// Appends the result of one read of a multiRead.
-fn answer_part<W>(
-    caller: &mut Caller<'_>,
-    aids: &mut Aids<'_>,
-    op: OpCode,
-    path: &str,
-    view: View<'_, W>,
-) -> Option<Gap> {
-    match readable(caller, aids.checker, path, view) {
-        Ok(znode) => {
-            MultiHeader::result(op).encode(caller.output);
-            match op {
-                OpCode::GetData => get_data(&znode).encode(caller.output),
-                _ => return list_children(znode, aids, caller.output),
-            }
-        }
-        Err(code) => {
-            MultiHeader::error(code.wire()).encode(caller.output);
-            code.wire().encode(caller.output);
-        }
-    }
-    None
 }
 
 /// Registers watches of an earlier connection. Events that they missed are sent at once, with the

@@ -3,8 +3,8 @@
 mod places;
 
 use crate::blobs::{Blob, Blobs};
+use crate::change_counts::ChangeCounts;
 use crate::children::Children;
-use crate::listing::PartChanges;
 use crate::long_data::LongData;
 use crate::prefetch::prefetch;
 use crate::short::{are_equal, copy};
@@ -19,6 +19,11 @@ pub(crate) const ROOT: u32 = 0;
 pub(crate) const NO_PARENT: u32 = u32::MAX;
 /// Marks null data, instead of a length.
 const NULL: u32 = u32::MAX;
+
+/// Number of places by which the loading of names is ahead of a walk through children. Znodes are twice as far ahead.
+const AHEAD: usize = 8;
+/// Number of first children that such a walk does not load ahead.
+pub(crate) const UNLOADED: usize = 2 * AHEAD;
 
 /// A znode. Takes 72 bytes; most znodes add only their name and data: see [`Extra`].
 pub(crate) struct Node {
@@ -164,7 +169,7 @@ pub(crate) struct Arena {
     blobs: Blobs,
     /// The most bytes of data that a znode has had.
     longest: usize,
-    pub(crate) part_changes: PartChanges,
+    pub(crate) changes: ChangeCounts,
 }
 
 impl Arena {
@@ -173,7 +178,7 @@ impl Arena {
             places: Places::default(),
             blobs: Blobs::default(),
             longest: 0,
-            part_changes: PartChanges::default(),
+            changes: ChangeCounts::default(),
         }
     }
 
@@ -208,12 +213,11 @@ impl Arena {
         self.places.get(id)
     }
 
-    /// Returns a znode for changing. Copies of the znode in lists are outdated from now on.
+    /// Returns a znode for changing. Copies of the znode are outdated from now on.
     #[inline]
     pub(crate) fn node_mut(&mut self, id: u32) -> &mut Node {
         let node = self.places.get_mut(id);
-        self.part_changes
-            .note_change(node.parent, node.place as usize);
+        self.changes.note_change(id, node.parent, node.place);
         node
     }
 
@@ -262,10 +266,16 @@ impl Arena {
         prefetch(self.blobs.get(node.blob, node.blob_len()));
     }
 
+    /// Brings the fields that few znodes need into the processor's cache, among them the list of children.
+    pub(crate) fn touch_extra(&self, id: u32) {
+        if let Some(extra) = self.node(id).extra.as_deref() {
+            prefetch(extra);
+        }
+    }
+
     /// Returns the ids, and meanwhile brings later znodes and their names into the processor's cache.
     #[inline]
     pub(crate) fn loading_ahead(&self, ids: &[u32]) -> impl ExactSizeIterator<Item = u32> {
-        const AHEAD: usize = 8;
         ids.iter().enumerate().map(move |(place, &id)| {
             // The processor finds znodes by itself that lie side by side.
             if let Some(&later) = ids.get(place + 2 * AHEAD)
@@ -281,8 +291,7 @@ impl Arena {
     /// Replaces a znode's data.
     pub(crate) fn set_data(&mut self, id: u32, data: Option<&[u8]>) {
         let node = self.places.get_mut(id);
-        self.part_changes
-            .note_change(node.parent, node.place as usize);
+        self.changes.note_change(id, node.parent, node.place);
         let (len, keep) = (node.blob_len(), node.name_len as usize);
         let tail = data.unwrap_or_default();
         self.longest = self.longest.max(tail.len());
@@ -368,19 +377,20 @@ impl Arena {
         node.set_stat(stat);
         self.longest = self.longest.max(node.data_len());
         let id = self.places.add(node);
+        self.changes.note_creation();
         if parent != NO_PARENT {
             let family = self.node_mut(parent).extra();
             family.names_len += text.name_len as usize;
             let place = family.children.push(id);
             self.places.get_mut(id).place = place;
-            self.part_changes.note_move(parent, place as usize);
+            self.changes.note_move(place as usize);
         }
         id
     }
 
     /// Removes a znode, which must have no children and not be the root.
     pub(crate) fn remove(&mut self, id: u32) {
-        let node = self.node(id);
+        let node = self.node_mut(id);
         let (parent, place, blob, len) = (node.parent, node.place, node.blob, node.blob_len());
         let (name_len, bytes) = (node.name_len as usize, node.data_len() as u64);
         self.count_above(parent, 1u32.wrapping_neg(), bytes.wrapping_neg());
@@ -390,9 +400,9 @@ impl Arena {
         let last = family.children.ids().len() - 1;
         if let Some(moved) = family.children.remove(place) {
             self.places.get_mut(moved).place = place;
-            self.part_changes.note_move(parent, place as usize);
+            self.changes.note_move(place as usize);
         }
-        self.part_changes.note_move(parent, last);
+        self.changes.note_move(last);
         self.places.remove(id);
     }
 

@@ -19,6 +19,7 @@ mod warm;
 
 pub mod apply;
 pub mod change;
+mod change_counts;
 pub mod ephemeral_type;
 pub mod hindsight;
 pub mod loader;
@@ -37,11 +38,12 @@ pub mod znode;
 
 pub use apply::{Applied, AppliedOp, OrphanEphemeral, Progress};
 pub use change::{Change, ChangeKind};
+pub use change_counts::Witness;
 pub use charset::{Charset, Encoding};
 pub use descent::Kinship;
 pub use ephemeral_type::EphemeralType;
 pub use hindsight::Hindsight;
-pub use listing::{Columns, Details, ListPiece, Listing, ListingStock, Listings};
+pub use listing::{Columns, Details, ListPiece, Listing, ListingStock};
 pub use loader::{Fed, LoadError, Loader};
 pub use long_data::LongData;
 pub use long_lists::LongLists;

@@ -3,16 +3,15 @@
 //! The children of a znode fall into *parts* by their places. The tree counts the changes of each part, and a
 //! [`Listing`] copies a part again if its count has moved. The result is the list at the time of the last slice.
 
-mod changes;
 mod part;
-mod several;
+mod stock;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use changes::PartChanges;
 pub use part::{Details, ListPiece};
-pub use several::{ListingStock, Listings};
+pub use stock::ListingStock;
 
+use crate::change_counts::ChangeCounts;
 use crate::permission::AccessList;
 use crate::znode::Znode;
 use alloc::sync::Arc;
@@ -32,6 +31,8 @@ pub struct Listing {
     /// The tree and the number of the znode that the copies are from.
     source: Option<(Arc<()>, u32)>,
     parts: Vec<Part>,
+    /// Number of children in each part. With long names, several parts share one count of changes.
+    part_len: usize,
     /// Bytes of the children's data in all parts.
     data_len: usize,
     /// The part at which this round goes on.
@@ -62,6 +63,16 @@ impl Listing {
             details,
             ..Self::default()
         }
+    }
+
+    /// The details of the list; `None` if it has all names and nothing else.
+    pub fn details(&self) -> Option<Details> {
+        self.details
+    }
+
+    /// The work for all copies so far, in bytes.
+    pub fn copied(&self) -> usize {
+        self.copied
     }
 
     /// Copies a slice of the list. Returns whether a further slice would shorten [`Listing::complete`].
@@ -137,7 +148,7 @@ impl Listing {
 
     /// Whether the copies are from this znode.
     pub fn is_of(&self, parent: &Znode<'_>) -> bool {
-        let identity = &parent.part_changes().identity;
+        let identity = &parent.changes().identity;
         let is_same =
             |(tree, number): &_| Arc::ptr_eq(tree, identity) && *number == parent.number();
         self.source.as_ref().is_some_and(is_same)
@@ -150,14 +161,15 @@ impl Listing {
 
     /// Takes on the parent's number of parts. Drops the copies if these are from another znode.
     fn follow(&mut self, parent: &Znode<'_>) {
-        let parts = parent.child_count().div_ceil(self.part_len());
-        let kept = match self.is_of(parent) {
-            true => parts.min(self.parts.len()),
-            false => 0,
-        };
-        if kept == 0 {
-            self.source = Some((parent.part_changes().identity.clone(), parent.number()));
+        if !self.is_of(parent) {
+            let name = parent.child_names_len() / parent.child_count().max(1);
+            let fitting = 1 << (SLICE / name.max(1)).max(1).ilog2();
+            self.part_len = self.counted_together().min(fitting);
+            self.source = Some((parent.changes().identity.clone(), parent.number()));
+            (self.parts, self.data_len) = (Vec::new(), 0);
         }
+        let parts = parent.child_count().div_ceil(self.part_len);
+        let kept = parts.min(self.parts.len());
         let dropped = self.parts.drain(kept..).map(|part| part.data_len);
         self.data_len -= dropped.sum::<usize>();
         self.parts.resize_with(parts, Part::default);
@@ -169,22 +181,21 @@ impl Listing {
         if count == self.parts[part].count {
             return;
         }
-        let start = part * self.part_len();
-        let places = start..parent.child_count().min(start + self.part_len());
+        let start = part * self.part_len;
+        let places = start..parent.child_count().min(start + self.part_len);
         let (copy, work) = Part::copy(parent, places, self.details.as_ref());
         self.copied += work;
         self.data_len = self.data_len - self.parts[part].data_len + copy.data_len;
         self.parts[part] = Part { count, ..copy };
     }
 
-    fn part_len(&self) -> usize {
-        PartChanges::part_len(self.details.is_some())
+    /// Number of children that share a count of changes.
+    fn counted_together(&self) -> usize {
+        ChangeCounts::part_len(self.details.is_some())
     }
 
     fn count_of(&self, part: usize, parent: &Znode<'_>) -> u32 {
-        match self.details {
-            Some(_) => parent.part_changes().details.of(parent.number(), part),
-            None => parent.part_changes().names.of(parent.number(), part),
-        }
+        let counted = part * self.part_len / self.counted_together();
+        (parent.changes()).of_part(parent.number(), counted, self.details.is_some())
     }
 }

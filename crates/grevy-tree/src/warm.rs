@@ -3,7 +3,10 @@
 //! In a large tree, an operation on a znode mostly waits for memory: for the index, the znode, its
 //! name and its data, in turn. Loading many znodes together takes hardly longer than loading one.
 
+use crate::arena::UNLOADED;
+use crate::prefetch::prefetch;
 use crate::tree::Tree;
+use crate::znode::Znode;
 
 /// Number of znodes that are asked for together.
 pub(crate) const AT_ONCE: usize = 32;
@@ -12,6 +15,21 @@ impl Tree {
     /// Loads the znodes at these paths, which need not be well-formed. Only affects speed.
     pub fn warm<'a>(&self, paths: impl Iterator<Item = &'a [u8]>) {
         self.in_groups(paths, |hashes| self.warm_hashes(hashes.iter().copied()));
+    }
+
+    /// Loads the first children of these znodes. A walk through many children loads the others ahead by itself. Only affects speed.
+    pub fn warm_children<'t>(&self, parents: impl Iterator<Item = Znode<'t>> + Clone) {
+        let (arena, parents) = (&self.arena, parents.map(|parent| parent.number()));
+        let lists = parents.clone().map(|parent| arena.node(parent).children());
+        let children = lists.clone().flat_map(|ids| ids.iter().take(UNLOADED));
+        parents.clone().for_each(|parent| arena.touch(parent));
+        parents.for_each(|parent| arena.touch_extra(parent));
+        lists.for_each(prefetch);
+        children.clone().for_each(|id| arena.touch(*id));
+        for &id in children {
+            arena.touch_bytes(id);
+            arena.touch_extra(id);
+        }
     }
 
     /// Calls `warm` with the hashes of up to [`AT_ONCE`] paths at a time.

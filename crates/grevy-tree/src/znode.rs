@@ -1,8 +1,8 @@
 //! Read access to a znode.
 
 use crate::acl_table;
+use crate::change_counts::ChangeCounts;
 use crate::ephemeral_type::EphemeralType;
-use crate::listing::PartChanges;
 use crate::long_data::LongData;
 use crate::permission::AccessList;
 use crate::tree::Tree;
@@ -140,8 +140,8 @@ impl<'a> Znode<'a> {
         out
     }
 
-    pub(crate) fn part_changes(&self) -> &'a PartChanges {
-        &self.tree.arena.part_changes
+    pub(crate) fn changes(&self) -> &'a ChangeCounts {
+        &self.tree.arena.changes
     }
 
     /// The children, in the order of their [names](Self::children).

@@ -50,6 +50,12 @@ impl Connection {
 
     /// Estimates the length of a read's answer in bytes, rather too high than too low.
     pub fn expected_len<W>(&self, op: OpCode, reader: Reader<'_>, view: View<'_, W>) -> usize {
+        // Another estimate would look up all znodes again, while writes wait.
+        if let Some(expected) =
+            (self.drafted.as_ref()).and_then(|it| it.expected(op, reader.rest()))
+        {
+            return expected;
+        }
         let own = self.unanswered.writes.shown_by(op, reader.rest());
         match self.speaks {
             _ if op == OpCode::WhoAmI => {
@@ -103,8 +109,8 @@ impl Connection {
             speaks: &mut self.speaks,
             looked_at: 0,
         };
-        let lent = self.listings.as_deref_mut();
-        let (code, gap) = reads::answer_with_gap(&mut caller, lent, op, xid, reader, view);
+        let drafted = self.drafted.as_deref_mut();
+        let (code, gap) = reads::answer_with_gap(&mut caller, drafted, op, xid, reader, view);
         if let Some(gap) = gap {
             self.output.fill(gap);
         }

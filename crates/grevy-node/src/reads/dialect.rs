@@ -3,6 +3,7 @@
 //! They look at many znodes for one request. So each has a limit for what it may look at or return,
 //! and the tree is not locked for long.
 
+use super::multi::{Results, sum_of_parts};
 use super::{
     Aids, Caller, Failure, Gap, Gaps, LIST_ENTRY, STAT, VERY_LONG_LIST, add_watch, check,
     expected_of_children, expected_of_one, list_children, readable, record,
@@ -24,6 +25,8 @@ use grevy_tree::{Columns, Details, Listing, Tree, Znode};
 
 /// A list with data may be this many times as long as the answers that are limited.
 const LONG_LISTS: usize = 4;
+/// Number of parents whose children a recursive list loads together.
+const LOADED_TOGETHER: usize = 16;
 /// Refuses an answer that would be too long. ClickHouse ends its session upon `MarshallingError`.
 const TOO_LONG: ErrorCode = ErrorCode::BadArguments;
 
@@ -141,9 +144,9 @@ fn copy_details<W>(
     view: View<'_, W>,
 ) -> Result<(Columns, bool), ErrorCode> {
     caller.looked_at += parent.child_count();
-    let lent = (aids.lent.as_mut()).and_then(|lent| lent.take(&parent, Some(details)));
-    let was_lent = lent.is_some();
-    let mut listing = lent.unwrap_or_else(|| Listing::with(Some(details)));
+    let drafted = aids.take_listing(&parent, Some(details));
+    let was_drafted = drafted.is_some();
+    let mut listing = drafted.unwrap_or_else(|| Listing::with(Some(details)));
     let is_whole = listing.complete(&parent);
     let len = listing.encoded_len();
     let may_read = |acl| view.config.may_read(aids.checker, acl, caller.ids);
@@ -152,13 +155,13 @@ fn copy_details<W>(
     } else if !is_whole || details.data.is_some_and(|most| len > most) {
         TOO_LONG
     } else {
-        return Ok((listing.into_columns(), was_lent || len >= VERY_LONG_LIST));
+        return Ok((listing.into_columns(), was_drafted || len >= VERY_LONG_LIST));
     };
     // The copy counts for the limit of a multiRead all the same.
     caller.looked_at += len / LIST_ENTRY;
-    // The lender frees the copy after the tree is unlocked.
-    if let Some(lent) = aids.lent.as_mut().filter(|_| was_lent) {
-        lent.put(listing);
+    // The shell frees the draft after the tree is unlocked.
+    if let Some(drafted) = aids.drafted.as_mut().filter(|_| was_drafted) {
+        drafted.lists.put(listing);
     }
     Err(refusal)
 }
@@ -180,7 +183,8 @@ fn list_recursive<W: Watches>(
     encode_len(0, caller.output);
     // The znodes whose children follow, each with the place of its path in the answer.
     let mut parents: VecDeque<(Znode<'_>, usize, usize)> = VecDeque::new();
-    let mut found = 0;
+    // Number of listed paths, and of the first `parents` whose children are loaded.
+    let (mut found, mut loaded) = (0, 0);
     let top_path = request.path.strip_suffix('/').unwrap_or(&request.path);
     let (mut parent, mut place) = (top, None);
     'all: loop {
@@ -214,9 +218,15 @@ fn list_recursive<W: Watches>(
                 parents.push_back((child, at, len));
             }
         }
+        if loaded == 0 {
+            loaded = parents.len().min(LOADED_TOGETHER);
+            view.tree
+                .warm_children(parents.iter().take(loaded).map(|it| it.0));
+        }
         let Some((znode, at, len)) = parents.pop_front() else {
             break;
         };
+        loaded -= 1;
         (parent, place) = (znode, Some((at, len)));
     }
     let count = i32::try_from(found).unwrap_or(i32::MAX);
@@ -247,52 +257,50 @@ fn check_alone<W: Watches>(
     Ok(judge(op, version, expected.as_ref(), found.as_ref())?)
 }
 
-/// Answers several reads from one state. Each sets its watch. One that fails is answered with its own
+/// Answers the next part of a multiRead, and sets its watch. Returns `false` if there is none. A part that fails is answered with its own
 /// operation and its error alone, where ZooKeeper sends the operation -1 and the error twice.
-pub(super) fn multi_read<W: Watches>(
+pub(super) fn add_part<W: Watches>(
     caller: &mut Caller<'_>,
     aids: &mut Aids<'_>,
     reader: &mut Reader<'_>,
+    results: &mut Results,
     view: View<'_, W>,
-) -> Result<Option<Gap>, Failure> {
-    let (start, mut gaps) = (caller.output.len(), Gaps::default());
-    loop {
-        let header = MultiHeader::decode(reader)?;
-        if header.done {
-            MultiHeader::END.encode(caller.output);
-            return Ok(gaps.together());
+) -> Result<bool, Failure> {
+    let header = MultiHeader::decode(reader)?;
+    if header.done {
+        return Ok(false);
+    }
+    let op = OpCode::from_wire(header.op).filter(|op| is_part(*op));
+    let op = op.ok_or(ErrorCode::MarshallingError)?;
+    // A short request can name a large znode many times.
+    if results.work(caller) > view.config.output_limit {
+        return Err(TOO_LONG.into());
+    }
+    let shown = match op {
+        // As Keeper answers them.
+        OpCode::FilteredList => OpCode::GetChildren2,
+        op => op,
+    };
+    let at = caller.output.len();
+    MultiHeader::result(shown).encode(caller.output);
+    match record(caller, aids, op, reader, view) {
+        Ok(gap) => results.gaps.add(gap, caller.output),
+        Err(Failure(ErrorCode::MarshallingError)) => {
+            return Err(ErrorCode::MarshallingError.into());
         }
-        let op = OpCode::from_wire(header.op).filter(|op| is_part(*op));
-        let op = op.ok_or(ErrorCode::MarshallingError)?;
-        // A short request can name a large znode many times.
-        if caller.work_since(start) + gaps.len > view.config.output_limit {
-            return Err(TOO_LONG.into());
-        }
-        let shown = match op {
-            // As Keeper answers them.
-            OpCode::FilteredList => OpCode::GetChildren2,
-            op => op,
-        };
-        let at = caller.output.len();
-        MultiHeader::result(shown).encode(caller.output);
-        match record(caller, aids, op, reader, view) {
-            Ok(gap) => gaps.add(gap, caller.output),
-            Err(Failure(ErrorCode::MarshallingError)) => {
-                return Err(ErrorCode::MarshallingError.into());
-            }
-            Err(Failure(code)) => {
-                // An answer that has turned out too long was work all the same.
-                caller.looked_at += (caller.output.len() - at) / LIST_ENTRY;
-                caller.output.truncate(at);
-                let header = MultiHeader {
-                    op: shown.wire(),
-                    done: false,
-                    err: code.wire(),
-                };
-                header.encode(caller.output);
-            }
+        Err(Failure(code)) => {
+            // An answer that has turned out too long was work all the same.
+            caller.looked_at += (caller.output.len() - at) / LIST_ENTRY;
+            caller.output.truncate(at);
+            let header = MultiHeader {
+                op: shown.wire(),
+                done: false,
+                err: code.wire(),
+            };
+            header.encode(caller.output);
         }
     }
+    Ok(true)
 }
 
 fn is_part(op: OpCode) -> bool {
@@ -311,7 +319,7 @@ fn is_part(op: OpCode) -> bool {
 impl Caller<'_> {
     /// The work for the answer since its length was `start`, in bytes. Looking at a znode without
     /// telling of it takes as long as telling its name.
-    fn work_since(&self, start: usize) -> usize {
+    pub(super) fn work_since(&self, start: usize) -> usize {
         self.output.len() - start + self.looked_at * LIST_ENTRY
     }
 }
@@ -321,14 +329,11 @@ pub fn expected_len<W>(op: OpCode, mut reader: Reader<'_>, own: usize, view: Vie
     if op != OpCode::MultiRead {
         return expected_of_part(op, &mut reader, own, view).unwrap_or(0);
     }
-    let mut sum = 0usize;
-    while let Ok(header) = MultiHeader::decode(&mut reader)
-        && let Some(op) = OpCode::from_wire(header.op).filter(|op| is_part(*op))
-        && let Ok(part) = expected_of_part(op, &mut reader, own, view)
-    {
-        sum = sum.saturating_add(part);
-    }
-    sum
+    sum_of_parts(reader, view, |reader| {
+        let header = MultiHeader::decode(reader).ok()?;
+        let op = OpCode::from_wire(header.op).filter(|op| is_part(*op))?;
+        expected_of_part(op, reader, own, view).ok()
+    })
 }
 
 fn expected_of_part<W>(

@@ -8,7 +8,7 @@ use grevy_tree::{ListPiece, LongData, Znode};
 pub(crate) enum Gap {
     /// Data, and their place in the output.
     Data { at: usize, data: LongData },
-    /// Entries of lists, in the order of their places.
+    /// Entries of lists and drafted results, in the order of their places.
     Lists(Vec<Entries>),
 }
 
@@ -91,6 +91,19 @@ impl Gaps {
             self.lists.push(Entries { at, pieces });
         } else {
             append(&pieces, out);
+        }
+    }
+
+    /// Leaves out bytes that belong at the end of the output.
+    pub fn leave_out(&mut self, bytes: Vec<u8>, output: &[u8]) {
+        self.len += bytes.len();
+        let (at, piece) = (output.len(), ListPiece::Copied(bytes));
+        match self.lists.last_mut().filter(|last| last.at == at) {
+            Some(last) => last.pieces.push(piece),
+            None => {
+                let pieces = alloc::vec![piece];
+                self.lists.push(Entries { at, pieces });
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 //! The dialect of ClickHouse Keeper, byte by byte.
 
+mod drafts;
 mod long_lists;
 mod reads;
 mod writes;

@@ -3,6 +3,7 @@
 use grevy_node::audit::{Answered, Audited};
 use grevy_node::connection::OutputBuffer;
 use grevy_node::missed::{Ask, Search};
+use grevy_node::reads::AnswerDraft;
 use grevy_node::{
     Action, ClientId, Clients, CloseReason, Connection, Exclusive, Node, NodeConfig, Now, Output,
     PeerOutput, Shell, Time, View,
@@ -444,17 +445,42 @@ impl World {
         self.clients.with(client, ask).expect("it is connected")
     }
 
-    /// Copies ahead for this request like a shell, and lends the copies to the connection. Returns the number of lists.
-    pub fn copy_ahead(&self, client: ClientId, op: OpCode, record: &impl Encode) -> usize {
-        let copy = |conn: &mut Connection| {
-            conn.lend(None);
-            let mut lists = conn.lists_to_copy(&unsent_frame(op, record), self.view());
-            while lists.advance(&self.tree) {}
-            let count = lists.wanted().count();
-            conn.lend(Some(lists.into()));
-            count
+    /// Begins a draft of the answer to this request, if the answer is expected to have `expected` bytes or as many as estimated.
+    pub fn begin_draft(
+        &self,
+        client: ClientId,
+        op: OpCode,
+        record: &impl Encode,
+        expected: Option<usize>,
+    ) -> Option<AnswerDraft> {
+        let begin = |conn: &mut Connection| {
+            conn.lend_draft(None);
+            let estimated = conn.expected_len(op, Reader::new(&record.to_bytes()), self.view());
+            let frame = unsent_frame(op, record);
+            conn.begin_draft(&frame, expected.unwrap_or(estimated), self.view())
         };
-        self.clients.with(client, copy).expect("it is connected")
+        self.clients.with(client, begin).expect("it is connected")
+    }
+
+    /// Makes one slice of a draft. Returns whether another one pays.
+    pub fn draft_slice(&self, draft: &mut AnswerDraft) -> bool {
+        draft.advance(self.view())
+    }
+
+    pub fn lend_draft(&self, client: ClientId, draft: AnswerDraft) {
+        self.clients
+            .with(client, |c| c.lend_draft(Some(draft.finish())));
+    }
+
+    /// Drafts a very long answer like a shell, and lends the draft to the connection. Returns the number of slices.
+    pub fn draft(&self, client: ClientId, op: OpCode, record: &impl Encode) -> usize {
+        let draft = self.begin_draft(client, op, record, None);
+        let (mut draft, mut slices) = (draft.expect("the answer is very long"), 1);
+        while self.draft_slice(&mut draft) {
+            slices += 1;
+        }
+        self.lend_draft(client, draft);
+        slices
     }
 
     /// Copies the children of these znodes, and lends them to the connection.

@@ -348,3 +348,29 @@ fn a_very_long_list_with_data_is_that_of_one_moment_while_children_are_set() {
         }
     });
 }
+
+#[test]
+fn a_very_long_multi_read_is_that_of_one_moment_while_its_znodes_are_set() {
+    // Sets jump through the request.
+    let set_in = |turn: usize| turn * 997 % ZNODES;
+    let server = TestServer::new("very-long-multi-read", "forceSync=no\n");
+    let [mut writer, mut reader] = [(); 2].map(|()| Client::connect(server.address));
+    writer.create("/n", b"", 0);
+    writer.create_all("/n", (0..ZNODES).map(|number| format!("{number:04}")));
+    let numbers: Vec<usize> = (0..8 * ZNODES).map(|part| part % ZNODES).collect();
+    let request = read(1, &numbers);
+    std::thread::scope(|scope| {
+        let setting = scope.spawn(|| {
+            for turn in 0..ZNODES {
+                assert_eq!(writer.set(&path(set_in(turn)), b"set"), ErrorCode::Ok);
+            }
+        });
+        while !setting.is_finished() {
+            reader.stream.write_all(&request).expect("it is taken");
+            let values = data(&mut reader, 1, numbers.len());
+            let sets = values[..ZNODES].iter().filter(|it| *it == b"set").count();
+            assert!((0..sets).all(|turn| values[set_in(turn)] == b"set"));
+            assert!(values.chunks(ZNODES).all(|it| *it == values[..ZNODES]));
+        }
+    });
+}

@@ -1,4 +1,5 @@
 use super::*;
+use crate::change_counts::Witness;
 use crate::long_data::LongData;
 use crate::tree::{Tree, TreeConfig};
 use alloc::collections::BTreeSet;
@@ -106,11 +107,11 @@ proptest! {
 }
 
 #[test]
-fn the_end_copies_only_changed_parts() {
+fn the_end_copies_only_the_first_part_and_changed_ones() {
     let mut tree = tree_with(0..100);
     let mut listing = copied_from(&tree);
     toggle_all(&mut tree, 41..42);
-    assert_eq!(outdated_parts(&mut listing, &tree), [10, 24]);
+    assert_eq!(outdated_parts(&mut listing, &tree), [0, 10, 24]);
 }
 
 #[test]
@@ -220,12 +221,12 @@ proptest! {
 }
 
 #[test]
-fn a_set_outdates_one_part_of_the_details_and_no_names() {
+fn a_set_outdates_its_own_and_the_first_part_of_the_details_and_no_names() {
     let mut tree = tree_with(0..100);
     let [mut names, mut details] = [None, Some(EVERYTHING)].map(|it| copied_with(it, &tree));
     set(&mut tree, "/a/0041", 1);
     assert_eq!(outdated_parts(&mut names, &tree), []);
-    assert_eq!(outdated_parts(&mut details, &tree), [20]);
+    assert_eq!(outdated_parts(&mut details, &tree), [0, 20]);
 }
 
 #[test]
@@ -251,22 +252,76 @@ fn copying_stops_at_the_limit_for_data_and_goes_on_once_these_are_shorter() {
 }
 
 #[test]
-fn short_lists_share_slices_and_early_ones_are_copied_again() {
-    let (mut tree, mut lists) = (tree_with(0..3), Listings::default());
-    toggle(&mut tree, "/b/only");
-    for path in ["/a", "/missing"].into_iter().chain(["/b"; 20]) {
-        lists.push(path.into(), None);
-    }
-    assert!(lists.advance(&tree));
-    toggle_all(&mut tree, 3..4);
-    let slices = core::iter::repeat_with(|| lists.advance(&tree));
-    // A slice copies two of the short lists, or checks four.
-    assert_eq!(slices.take_while(|goes_on| *goes_on).count(), 11 + 6);
-
-    let (mut stock, parent) = (ListingStock::from(lists), tree.get("/a").unwrap());
-    assert!(stock.take(&parent, Some(EVERYTHING)).is_none());
-    let mut listing = stock.take(&parent, None).unwrap();
-    assert_eq!(outdated_parts(&mut listing, &tree), []);
+fn long_names_are_copied_one_by_one_and_show_later_changes() {
+    let mut tree = tree_with(0..0);
+    let long = |number: usize| format!("/a/{number:040}");
+    (0..10).for_each(|number| toggle(&mut tree, &long(number)));
+    let (mut listing, parent) = (Listing::default(), tree.get("/a").unwrap());
+    assert!(listing.advance(&parent));
+    assert_eq!(listing.copied(), 44);
+    while listing.advance(&parent) {}
+    toggle(&mut tree, &long(5));
+    assert_eq!(
+        outdated_parts(&mut listing, &tree),
+        [0, 1, 2, 3, 4, 5, 6, 7, 8]
+    );
     assert_is_present_list(listing, &tree);
+}
+
+#[test]
+fn a_stock_hands_each_listing_out_once_and_only_for_its_list() {
+    let (tree, mut stock) = (tree_with(0..3), ListingStock::default());
+    stock.put(copied_from(&tree));
+    let [parent, other] = ["/a", "/b"].map(|path| tree.get(path).unwrap());
+    assert!(stock.take(&other, None).is_none());
+    assert!(stock.take(&parent, Some(EVERYTHING)).is_none());
+    assert!(stock.take(&parent, None).is_some());
     assert!(stock.take(&parent, None).is_none());
+}
+
+#[test]
+fn a_witness_notices_the_changes_that_a_read_would_show() {
+    type Change = fn(&mut Tree);
+    let changes: [(Change, [bool; 5]); 7] = [
+        (|tree| set(tree, "/b", 1), [true; 5]),
+        (|tree| set(tree, "/a", 1), [false, false, true, false, true]),
+        (
+            |tree| set(tree, "/a/0001", 1),
+            [true, false, false, true, true],
+        ),
+        (
+            |tree| toggle(tree, "/a/0000/x"),
+            [true, false, true, true, false],
+        ),
+        (
+            |tree| toggle(tree, "/a/0001"),
+            [false, false, false, false, true],
+        ),
+        (
+            |tree| toggle(tree, "/a/new"),
+            [false, false, true, false, false],
+        ),
+        (|tree| *tree = tree_with(0..2), [false; 5]),
+    ];
+    let reads = [
+        ("/a", false),
+        ("/a", true),
+        ("/a/0001", false),
+        ("/a/new", false),
+        ("/no/parent", false),
+    ];
+    for (number, (change, expected)) in changes.into_iter().enumerate() {
+        let mut tree = tree_with(0..2);
+        let witnesses = reads.map(|(path, with_children)| {
+            let mut witness = Witness::of(&tree);
+            witness.add(&tree, path, with_children);
+            witness
+        });
+        change(&mut tree);
+        assert_eq!(
+            witnesses.map(|it| it.holds(&tree)),
+            expected,
+            "change {number}"
+        );
+    }
 }

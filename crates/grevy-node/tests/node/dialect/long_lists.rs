@@ -112,7 +112,7 @@ fn lists_that_are_copied_ahead_count_for_the_limit_of_a_multi_read() {
     }
 }
 
-fn with_details(path: &str, kind: Kind) -> ListWithStatAndData<'_> {
+pub(super) fn with_details(path: &str, kind: Kind) -> ListWithStatAndData<'_> {
     let (list, stat, data) = (list(path, kind), true, true);
     ListWithStatAndData { list, stat, data }
 }
@@ -140,7 +140,7 @@ fn details_that_are_copied_ahead_show_later_changes() {
     world.set(other, &path(900), &[9; 100_000]);
     world.sync();
     let (op, request) = (OpCode::ListWithStatAndData, with_details("/a", Kind::All));
-    assert_eq!(world.copy_ahead(client, op, &request), 1);
+    assert!(world.draft(client, op, &request) > 1);
     world.set(other, &path(900), b"short");
     world.set(other, &path(1200), &[1; 50_000]);
     world.delete(other, &path(1500));
@@ -149,7 +149,7 @@ fn details_that_are_copied_ahead_show_later_changes() {
     assert!(ask(&mut world, client, op, &request).body == expected);
 
     let (op, request) = (OpCode::FilteredList, list("/a", Kind::Ephemeral));
-    assert_eq!(world.copy_ahead(client, op, &request), 1);
+    world.draft(client, op, &request);
     create(&mut world, &["/a/newer~"]);
     let found = super::names(&ask(&mut world, client, op, &request).body);
     assert_eq!(found, ["new~", "newer~"]);
@@ -159,10 +159,10 @@ fn details_that_are_copied_ahead_show_later_changes() {
 fn a_child_that_is_hidden_before_or_after_its_copy_refuses_the_list() {
     let (mut world, client, names) = with_long_list();
     let (op, request) = (OpCode::ListWithStatAndData, with_details("/a", Kind::All));
-    world.copy_ahead(client, op, &request);
+    world.draft(client, op, &request);
     hide(&mut world, &format!("/a/{}", names[1000]));
     assert_eq!(outcome(&mut world, client, op, &request), ErrorCode::NoAuth);
-    world.copy_ahead(client, op, &request);
+    world.draft(client, op, &request);
     assert_eq!(outcome(&mut world, client, op, &request), ErrorCode::NoAuth);
 }
 
@@ -177,24 +177,4 @@ fn a_list_that_is_refused_as_too_long_sets_no_watch() {
     assert_eq!(code, ErrorCode::BadArguments);
     create(&mut world, &["/a/new"]);
     assert!(world.frames(client).is_empty());
-}
-
-#[test]
-fn short_lists_are_copied_ahead_if_they_are_very_long_together() {
-    let mut world = World::new();
-    let (client, _) = world.connect();
-    create(&mut world, &["/a", "/few", "/few/only"]);
-    (0..100).for_each(|number| create(&mut world, &[&format!("/a/{number}")]));
-    let lists = |count| {
-        let and = |parts: Parts, _| parts.and(OpCode::GetChildren, &read("/a"));
-        let few = Parts::default().and(OpCode::GetChildren, &read("/few"));
-        (0..count).fold(few, and)
-    };
-    assert_eq!(world.copy_ahead(client, OpCode::MultiRead, &lists(399)), 0);
-    let request = lists(400);
-    assert_eq!(world.copy_ahead(client, OpCode::MultiRead, &request), 400);
-    world.delete(client, "/a/17");
-    let lent = ask(&mut world, client, OpCode::MultiRead, &request).body;
-    assert!(lent == ask(&mut world, client, OpCode::MultiRead, &request).body);
-    assert!(!lent.windows(6).any(|name| name == b"\0\0\0\x0217"));
 }

@@ -11,7 +11,7 @@ use grevy_node::{CloseReason, Connection, Time, View, effort};
 use grevy_proto::dialect::alone;
 use grevy_proto::request::RequestHeader;
 use grevy_proto::{Decode as _, OpCode, Reader, SessionId};
-use grevy_tree::{ListingStock, Listings, Tree};
+use grevy_tree::Tree;
 use parking_lot::MutexGuard;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -224,30 +224,26 @@ impl Client {
         }
     }
 
-    /// Handles the first frame. Copies very long lists first, in slices, so that writes go on.
+    /// Handles the first frame. Drafts a very long answer first, in slices, so that writes go on.
     fn handle_long<'b>(&self, bytes: &'b [u8], since: Time) -> Asked<'b> {
         let handle = |spent| self.handle_frames(bytes, since, Most::OneLong { spent });
-        let asked = handle(Duration::ZERO);
-        if asked.lists.is_empty() {
+        let mut asked = handle(Duration::ZERO);
+        let Some(mut draft) = asked.draft.take() else {
             return asked;
-        }
+        };
         let began = self.shared.clock.time();
-        let stock = self.copy_lists(asked.lists);
-        self.wire().conn.lend(Some(stock));
+        let mut make_slice = || {
+            let (tree, _long) = self.shared.tree.read_long();
+            draft.advance(self.view(began, &tree))
+        };
+        while make_slice() {}
+        let drafted = draft.finish();
+        self.wire().conn.lend_draft(Some(drafted));
         let asked = handle(self.shared.clock.time() - began);
         // The leader, a parent or the permission may be gone by now. No lock is held while the rest is freed.
-        let rest = self.wire().conn.lend(None);
+        let rest = self.wire().conn.lend_draft(None);
         drop(rest);
         asked
-    }
-
-    fn copy_lists(&self, mut lists: Listings) -> ListingStock {
-        let mut copy_slice = || {
-            let (tree, _long) = self.shared.tree.read_long();
-            lists.advance(&tree)
-        };
-        while copy_slice() {}
-        lists.into()
     }
 
     /// Handles the first of the received requests, which has waited since `since`. Returns the rest to

@@ -5,7 +5,7 @@
 
 use super::{Client, Serve, Wire, replies};
 use crate::stats::Batch;
-use grevy_node::{Time, View};
+use grevy_node::Time;
 use std::sync::atomic::Ordering;
 
 impl Wire {
@@ -56,12 +56,7 @@ impl Client {
         let output_before = wire.conn.buffer().len();
         wire.conn.lend_notebook(shared.load.lend());
         let expected_before = wire.conn.bytes_expected();
-        wire.conn.answer_waiting(View {
-            now,
-            tree: &tree,
-            watches: &*shared.watches,
-            config: &shared.node_config,
-        });
+        wire.conn.answer_waiting(self.view(now, &tree));
         let notebook = wire.conn.take_notebook();
         shared.load.take_back(notebook, self.asker(&wire.conn));
         self.account_long(&mut wire);

@@ -13,9 +13,10 @@ use grevy_node::connection::{CloseReason, Connect, is_submitted};
 use grevy_node::dialect::SpokenDialect;
 use grevy_node::missed::Ask;
 use grevy_node::read_ahead::ReadAhead;
+use grevy_node::reads::AnswerDraft;
 use grevy_node::{Action, Connection, Request, Time, View};
 use grevy_proto::{OpCode, SessionId};
-use grevy_tree::Listings;
+use grevy_tree::Tree;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -60,12 +61,7 @@ impl Client {
         let mut frames = Frames {
             client: self,
             wire: &mut wire,
-            view: View {
-                now,
-                tree: &tree,
-                watches: &*shared.watches,
-                config: &shared.node_config,
-            },
+            view: self.view(now, &tree),
             bytes,
             most,
             asked: Asked::default(),
@@ -83,6 +79,15 @@ impl Client {
             .stats
             .count(batch, &before, wire.conn.stats(), asked.answered);
         asked
+    }
+
+    pub(super) fn view<'a>(&'a self, now: Time, tree: &'a Tree) -> View<'a, WatchLock> {
+        View {
+            now,
+            tree,
+            watches: &*self.shared.watches,
+            config: &self.shared.node_config,
+        }
     }
 
     /// Passes on what the connection asks of the node. If the node is busy, the connection pauses. The
@@ -276,8 +281,10 @@ impl<'b> Frames<'_, 'b> {
             return Some(Next::Later);
         }
         if self.is_apart() {
-            self.asked.lists = self.wire.conn.lists_to_copy(frame, self.view);
-            return (!self.asked.lists.is_empty()).then_some(Next::LongRead);
+            // The room that was taken above has the expected length.
+            let draft = self.wire.conn.begin_draft(frame, self.wire.room, self.view);
+            self.asked.draft = draft.map(Box::new);
+            return self.asked.draft.is_some().then_some(Next::LongRead);
         }
         if !apart::takes_long(op, frame, &self.wire.conn, self.view) {
             return None;
@@ -427,8 +434,8 @@ pub(super) struct Asked<'b> {
     connect: Option<Connect>,
     /// A request for the events that the client has missed.
     look_back: Option<Ask>,
-    /// The very long lists of the next answer, which are to be copied first.
-    pub(super) lists: Listings,
+    /// The draft of the next request's very long answer, which is to be made first.
+    pub(super) draft: Option<Box<AnswerDraft>>,
     pub(super) next: Next,
 }
 

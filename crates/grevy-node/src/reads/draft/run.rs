@@ -1,0 +1,87 @@
+//! The results for some parts of a multiRead, made ahead of the answer.
+
+use super::Request;
+use crate::connection::{ConnectionStats, View};
+use crate::reads::multi::Results;
+use crate::reads::wanted::{Content, Wanted};
+use crate::reads::{Aids, Caller, LIST_ENTRY};
+use crate::watches::Watches;
+use alloc::vec::Vec;
+use core::ops::Range;
+use grevy_proto::Reader;
+use grevy_tree::Witness;
+use grevy_tree::permission::Checker;
+
+/// Finding a znode takes as long as copying this many bytes.
+const LOOKUP: usize = 256;
+
+/// Parts that follow each other, and have no effect but their results.
+#[derive(Debug)]
+pub(in crate::reads) struct Run {
+    /// Their place in the request's record.
+    pub parts: Range<usize>,
+    pub made: Option<Made>,
+}
+
+/// The results of a run in one state of the tree.
+#[derive(Debug)]
+pub(in crate::reads) struct Made {
+    pub bytes: Vec<u8>,
+    /// See [`Caller::looked_at`].
+    pub looked_at: usize,
+    pub witness: Witness,
+}
+
+impl Made {
+    /// The share of these results in the limit for an answer, in bytes.
+    pub fn work(&self) -> usize {
+        self.bytes.len() + self.looked_at * LIST_ENTRY
+    }
+}
+
+impl Run {
+    /// Makes the results, unless these are still right. Returns the work in bytes; `None` if the parts are refused.
+    pub(super) fn renew<W: Watches>(
+        &mut self,
+        request: &Request,
+        checker: &Checker,
+        view: View<'_, W>,
+    ) -> Option<usize> {
+        if (self.made.as_ref()).is_some_and(|it| it.witness.holds(view.tree)) {
+            return Some(0);
+        }
+        self.made = None;
+        let mut reader = Reader::new(&request.record[self.parts.clone()]);
+        let (mut witness, mut lookups, mut ahead) = (Witness::of(view.tree), 0, reader);
+        while let Some(Wanted { path, content, .. }) = Wanted::next_part(&mut ahead, view.config) {
+            let with_children = matches!(content, Content::Children(Some(_)));
+            witness.add(view.tree, &path, with_children);
+            lookups += LOOKUP;
+        }
+        let (mut bytes, mut speaks) = (Vec::new(), request.speaks);
+        let mut caller = Caller {
+            id: request.client,
+            session: request.session,
+            ids: &request.ids,
+            output: &mut bytes,
+            stats: &mut ConnectionStats::default(),
+            speaks: &mut speaks,
+            looked_at: 0,
+        };
+        let (mut results, drafted) = (Results::begin(&caller), None);
+        let mut aids = Aids { checker, drafted };
+        let added = results.add_parts(&mut caller, &mut aids, &mut reader, Some(0), view);
+        added.ok()?;
+        let looked_at = caller.looked_at;
+        if let Some(gap) = results.gaps.together() {
+            gap.copy_into(&mut bytes);
+        }
+        bytes.shrink_to_fit();
+        let made = self.made.insert(Made {
+            bytes,
+            looked_at,
+            witness,
+        });
+        Some(made.work() + lookups)
+    }
+}

@@ -1,0 +1,158 @@
+//! Answers to multiReads that are drafted in slices, in both dialects.
+
+use super::long_lists::with_details;
+use super::*;
+use proptest::collection::vec as several;
+use proptest::prelude::*;
+use proptest::sample::select;
+
+const PATHS: [&str; 9] = [
+    "/", "/a", "/a/x", "/a/y~", "/a/x/1", "/b", "/b/x", "/c/d/e", "bad",
+];
+/// An expected length that gets every multiRead a draft.
+const FORCED: Option<usize> = Some(usize::MAX);
+
+/// Returns a world with this limit for answers, and a client that speaks the dialect or not.
+fn world_with(output_limit: usize, is_clickhouse: bool) -> (World, ClientId) {
+    let mut world = World::with(NodeConfig {
+        dialect: Some(Dialect::new(true, 1_048_575)),
+        output_limit,
+        ..NodeConfig::default()
+    });
+    let client = match is_clickhouse {
+        true => clickhouse(&mut world),
+        false => world.connect().0,
+    };
+    (world, client)
+}
+
+fn add_part(parts: Parts, (kind, path): (u8, &str), is_clickhouse: bool) -> Parts {
+    match if is_clickhouse { kind } else { kind % 2 } {
+        0 => parts.and(OpCode::GetData, &read(path)),
+        1 => parts.and(OpCode::GetChildren, &read(path)),
+        2 => parts.and(OpCode::Exists, &read(path)),
+        3 => parts.and(OpCode::FilteredList, &list(path, Kind::Lasting)),
+        4 => parts.and(OpCode::ListWithStatAndData, &with_details(path, Kind::All)),
+        _ => {
+            let (path, limit) = (path.into(), -1);
+            parts.and(OpCode::ListRecursive, &Recursive { path, limit })
+        }
+    }
+}
+
+/// Tries a write, which may fail.
+fn change(world: &mut World, writer: ClientId, (kind, path): (u8, &str)) {
+    let mut allow = |perms| {
+        let (path, acl, version) = (path.into(), vec![Acl { perms, ..Acl::OPEN }], -1);
+        world.send(writer, OpCode::SetAcl, &SetAcl { path, acl, version });
+    };
+    match kind {
+        0 => allow(30),
+        1 => allow(31),
+        2 => _ = world.delete(writer, path),
+        3 => _ = world.set(writer, path, b"short"),
+        4 => _ = world.set(writer, path, &[4; 70_000]),
+        _ => _ = world.create(writer, path, i32::from(path.ends_with('~'))),
+    }
+    world.sync();
+    world.frames(writer);
+}
+
+proptest! {
+    #[test]
+    fn a_drafted_answer_equals_one_from_the_last_state(
+        is_clickhouse in any::<bool>(),
+        limit in select(vec![200_000, 32 << 20]),
+        before in several((0..9u8, select(&PATHS[..8])), 0..30),
+        parts in several((0..6u8, select(&PATHS[..])), 0..50),
+        slices in several(several((0..7u8, select(&PATHS[..8])), 0..3), 0..6),
+    ) {
+        let (mut world, client) = world_with(limit, is_clickhouse);
+        let (writer, _) = world.connect();
+        before.into_iter().for_each(|it| change(&mut world, writer, it));
+        let add = |parts, part| add_part(parts, part, is_clickhouse);
+        let (op, request) = (OpCode::MultiRead, parts.into_iter().fold(Parts::default(), add));
+        let mut draft = world.begin_draft(client, op, &request, FORCED).unwrap();
+        for changes in slices {
+            world.draft_slice(&mut draft);
+            changes.into_iter().for_each(|it| change(&mut world, writer, it));
+        }
+        let expected = ask(&mut world, client, op, &request);
+        world.lend_draft(client, draft);
+        let found = ask(&mut world, client, op, &request);
+        prop_assert_eq!(found.err, expected.err);
+        prop_assert!(found.body == expected.body);
+    }
+}
+
+fn gets(path: &str, count: usize) -> Parts {
+    let and = |parts: Parts, _| parts.and(OpCode::GetData, &read(path));
+    (0..count).fold(Parts::default(), and)
+}
+
+#[test]
+fn only_very_long_answers_are_drafted_and_take_many_slices() {
+    let (mut world, client) = world_with(32 << 20, false);
+    create(&mut world, &["/a"]);
+    world.set(client, "/a", &[7; 100_000]);
+    world.sync();
+    let op = OpCode::MultiRead;
+    assert!(
+        world
+            .begin_draft(client, op, &gets("/a", 19), None)
+            .is_none()
+    );
+    // A slice has about three values. The second round is one slice, because nothing is outdated.
+    assert_eq!(world.draft(client, op, &gets("/a", 30)), 10 + 1);
+}
+
+#[test]
+fn drafting_stops_at_the_limit_also_if_values_grow_between_rounds() {
+    let (mut world, client) = world_with(1 << 20, false);
+    create(&mut world, &["/a"]);
+    let (op, request) = (OpCode::MultiRead, gets("/a", 2000));
+    let mut draft = world.begin_draft(client, op, &request, FORCED).unwrap();
+    assert!((0..3).all(|_| world.draft_slice(&mut draft)));
+    world.set(client, "/a", &[7; 50_000]);
+    world.sync();
+    let slices = (0..).take_while(|_| world.draft_slice(&mut draft)).count();
+    assert!(slices <= 2, "{slices} slices");
+    world.lend_draft(client, draft);
+    let code = outcome(&mut world, client, op, &request);
+    assert_eq!(code, ErrorCode::MarshallingError);
+}
+
+#[test]
+fn parts_of_a_drafted_answer_set_their_watches_only_with_the_answer() {
+    let (mut world, client) = world_with(32 << 20, true);
+    let (writer, _) = world.connect();
+    create(&mut world, &["/a", "/b"]);
+    let (path, watch) = ("/b".into(), true);
+    let request = gets("/a", 3).and(OpCode::GetData, &Read { path, watch });
+    let op = OpCode::MultiRead;
+    let mut draft = world.begin_draft(client, op, &request, FORCED).unwrap();
+    while world.draft_slice(&mut draft) {}
+    change(&mut world, writer, (3, "/b"));
+    assert!(world.frames(client).is_empty());
+    world.lend_draft(client, draft);
+    assert_eq!(outcome(&mut world, client, op, &request), ErrorCode::Ok);
+    change(&mut world, writer, (3, "/b"));
+    assert_eq!(world.frames(client).len(), 1);
+}
+
+#[test]
+fn a_draft_serves_neither_another_request_nor_another_client() {
+    let (mut world, client) = world_with(32 << 20, false);
+    let (other, op) = (clickhouse(&mut world), OpCode::MultiRead);
+    create(&mut world, &["/a", "/b"]);
+    for (asker, path) in [(client, "/b"), (other, "/missing")] {
+        let expected = ask(&mut world, asker, op, &gets(path, 3)).body;
+        let drafted = if asker == client { "/a" } else { path };
+        let mut draft = world
+            .begin_draft(client, op, &gets(drafted, 3), FORCED)
+            .unwrap();
+        while world.draft_slice(&mut draft) {}
+        world.lend_draft(asker, draft);
+        assert_eq!(ask(&mut world, asker, op, &gets(path, 3)).body, expected);
+    }
+}

@@ -1,0 +1,147 @@
+//! Counts the changes of znodes, so that a copy from the tree can be checked without looking at its znodes again.
+//!
+//! Many znodes share each count. A count that has moved may therefore cost a needless copy, but one that has not vouches for all.
+
+use crate::arena::NO_PARENT;
+use crate::tree::{Tree, split_path};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+/// Number of children in a part of a list of names. Small in tests, so that they have many parts.
+const NAMES: usize = if cfg!(test) { 4 } else { 1024 };
+/// Number of children in a part of a list with details. These change more often, and take longer to copy.
+const DETAILS: usize = if cfg!(test) { 2 } else { 64 };
+/// Most counts of each kind for single znodes. A multiRead names 60,000 znodes at most, unless the limit for requests is raised.
+const ZNODES: u32 = if cfg!(test) { 64 } else { 1 << 18 };
+
+/// All counts of a tree.
+#[derive(Default)]
+pub(crate) struct ChangeCounts {
+    /// By a znode's number: changes of its data, metadata, permissions and list of children, and its removal.
+    own: Counts,
+    /// By a parent's number: such changes of its children.
+    children: Counts,
+    /// By the number of a part: children that have come to its places, or have left them.
+    names: Counts,
+    /// By the number of a part: the same, and changes of the children at its places.
+    details: Counts,
+    created: u32,
+    /// Tells these counts from those of another tree.
+    pub(crate) identity: Arc<()>,
+}
+
+impl ChangeCounts {
+    /// Notes that the znode `id`, which has this place among its parent's children, is changed or removed.
+    #[inline]
+    pub(crate) fn note_change(&mut self, id: u32, parent: u32, place: u32) {
+        self.own.raise(slot(id));
+        if parent != NO_PARENT {
+            self.children.raise(slot(parent));
+            self.details.raise(place as usize / DETAILS);
+        }
+    }
+
+    /// Notes that a child has come to a place, or has left it. The parent's change is noted apart.
+    #[inline]
+    pub(crate) fn note_move(&mut self, place: usize) {
+        self.names.raise(place / NAMES);
+        self.details.raise(place / DETAILS);
+    }
+
+    #[inline]
+    pub(crate) fn note_creation(&mut self) {
+        self.created = self.created.wrapping_add(1);
+    }
+
+    /// Returns the number of children in a part of a list.
+    pub(crate) const fn part_len(has_details: bool) -> usize {
+        if has_details { DETAILS } else { NAMES }
+    }
+
+    /// Returns the count for a part of a list.
+    pub(crate) fn of_part(&self, parent: u32, part: usize, has_details: bool) -> u32 {
+        match (part, has_details) {
+            // All parents have a first part, whose shared count would move too often.
+            (0, false) => self.of(Subject::Znode(parent)),
+            (0, true) => self.of(Subject::Family(parent)),
+            (_, false) => self.names.get(part),
+            (_, true) => self.details.get(part),
+        }
+    }
+
+    fn of(&self, subject: Subject) -> u32 {
+        match subject {
+            Subject::Znode(id) => self.own.get(slot(id)),
+            Subject::Family(id) => self
+                .own
+                .get(slot(id))
+                .wrapping_add(self.children.get(slot(id))),
+            Subject::Creations => self.created,
+        }
+    }
+}
+
+fn slot(id: u32) -> usize {
+    (id % ZNODES) as usize
+}
+
+/// Counts that take memory only up to the last one that has moved.
+#[derive(Default)]
+struct Counts(Vec<u32>);
+
+impl Counts {
+    #[inline]
+    fn raise(&mut self, at: usize) {
+        if at >= self.0.len() {
+            self.0.resize((at + 1).next_power_of_two(), 0);
+        }
+        self.0[at] = self.0[at].wrapping_add(1);
+    }
+
+    fn get(&self, at: usize) -> u32 {
+        self.0.get(at).copied().unwrap_or(0)
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Subject {
+    Znode(u32),
+    /// A znode and its children.
+    Family(u32),
+    Creations,
+}
+
+/// Tells whether reads of some paths would still have the answers that they had when the paths were added.
+#[derive(Debug)]
+pub struct Witness {
+    tree: Arc<()>,
+    counts: Vec<(Subject, u32)>,
+}
+
+impl Witness {
+    /// Makes a witness without paths.
+    pub fn of(tree: &Tree) -> Self {
+        Self {
+            tree: tree.arena.changes.identity.clone(),
+            counts: Vec::new(),
+        }
+    }
+
+    /// Adds the znode at a path with its children's names, or its absence. `with_children` adds all else about the children.
+    pub fn add(&mut self, tree: &Tree, path: &str, with_children: bool) {
+        let parent = || split_path(path).and_then(|(parent, _)| tree.get(parent));
+        let subject = match tree.get(path) {
+            Some(znode) if with_children => Subject::Family(znode.number()),
+            Some(znode) => Subject::Znode(znode.number()),
+            None => parent().map_or(Subject::Creations, |it| Subject::Znode(it.number())),
+        };
+        self.counts.push((subject, tree.arena.changes.of(subject)));
+    }
+
+    /// Whether nothing has changed at the paths. May say no although nothing has.
+    pub fn holds(&self, tree: &Tree) -> bool {
+        let changes = &tree.arena.changes;
+        let is_same = |&(subject, count): &_| changes.of(subject) == count;
+        Arc::ptr_eq(&self.tree, &changes.identity) && self.counts.iter().all(is_same)
+    }
+}
