@@ -158,6 +158,7 @@ pub(crate) fn answer_with_gap<W: Watches>(
         Ok(()) if op == OpCode::Ping => Ok(None),
         Ok(()) => {
             let checker = &Checker::for_one_client();
+            let drafted = drafted.filter(|it| it.is_for(caller));
             record(
                 caller,
                 &mut Aids { checker, drafted },

@@ -132,6 +132,7 @@ impl Tree {
                 let rest = &listed[progress.deleted..];
                 let slice = &rest[..rest.len().min(most)];
                 self.warm(slice.iter().map(|path| path.as_bytes()));
+                self.warm_families(slice.iter().map(|path| &**path));
                 for path in slice {
                     // Ignore paths that no longer exist.
                     progress.lacked_one |= self.delete(path, header.zxid, changes).is_err();
@@ -228,6 +229,8 @@ impl Tree {
         let slice = &rest[..rest.len().min(most)];
         let paths = slice.iter().filter_map(Txn::path);
         self.warm(paths.map(str::as_bytes));
+        let moves_child = |part: &&Txn<'_>| matches!(part, Txn::Create(_) | Txn::Delete(_));
+        self.warm_families(slice.iter().filter(moves_child).filter_map(Txn::path));
         for part in slice {
             results.push(match self.operation(header, part, changes) {
                 Ok(stat) => AppliedOp { error: 0, stat },

@@ -1,6 +1,7 @@
 //! Counts the changes of znodes, so that a copy from the tree can be checked without looking at its znodes again.
 //!
 //! Many znodes share each count. A count that has moved may therefore cost a needless copy, but one that has not vouches for all.
+//! Nothing is counted while there is no copy, because the counts would add a tenth to the time of scattered writes.
 
 use crate::arena::NO_PARENT;
 use crate::tree::{Tree, split_path};
@@ -26,7 +27,7 @@ pub(crate) struct ChangeCounts {
     /// By the number of a part: the same, and changes of the children at its places.
     details: Counts,
     created: u32,
-    /// Tells these counts from those of another tree.
+    /// Tells these counts from those of another tree. Each copy holds a reference from before its first look at a count.
     pub(crate) identity: Arc<()>,
 }
 
@@ -34,6 +35,9 @@ impl ChangeCounts {
     /// Notes that the znode `id`, which has this place among its parent's children, is changed or removed.
     #[inline]
     pub(crate) fn note_change(&mut self, id: u32, parent: u32, place: u32) {
+        if !self.has_copies() {
+            return;
+        }
         self.own.raise(slot(id));
         if parent != NO_PARENT {
             self.children.raise(slot(parent));
@@ -44,13 +48,21 @@ impl ChangeCounts {
     /// Notes that a child has come to a place, or has left it. The parent's change is noted apart.
     #[inline]
     pub(crate) fn note_move(&mut self, place: usize) {
-        self.names.raise(place / NAMES);
-        self.details.raise(place / DETAILS);
+        if self.has_copies() {
+            self.names.raise(place / NAMES);
+            self.details.raise(place / DETAILS);
+        }
     }
 
     #[inline]
     pub(crate) fn note_creation(&mut self) {
         self.created = self.created.wrapping_add(1);
+    }
+
+    /// Whether any copy needs the counts. A new one needs access to the tree, so none can begin during a change.
+    #[inline]
+    fn has_copies(&self) -> bool {
+        Arc::strong_count(&self.identity) > 1
     }
 
     /// Returns the number of children in a part of a list.

@@ -43,7 +43,7 @@ pub use charset::{Charset, Encoding};
 pub use descent::Kinship;
 pub use ephemeral_type::EphemeralType;
 pub use hindsight::Hindsight;
-pub use listing::{Columns, Details, ListPiece, Listing, ListingStock};
+pub use listing::{Columns, Details, ListPiece, ListRefusal, Listing, ListingStock, MayRead};
 pub use loader::{Fed, LoadError, Loader};
 pub use long_data::LongData;
 pub use long_lists::LongLists;

@@ -8,15 +8,13 @@ mod stock;
 #[cfg(test)]
 mod tests;
 
-pub use part::{Details, ListPiece};
+pub use part::{Details, ListPiece, MayRead};
 pub use stock::ListingStock;
 
 use crate::change_counts::ChangeCounts;
-use crate::permission::AccessList;
 use crate::znode::Znode;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::mem::take;
 use part::Part;
 
 /// Bytes from which on a slice of the first round ends. Slices of each further round are four times as long.
@@ -35,12 +33,23 @@ pub struct Listing {
     part_len: usize,
     /// Bytes of the children's data in all parts.
     data_len: usize,
+    /// Number of parts with a child that may not be read.
+    refused: usize,
     /// The part at which this round goes on.
     next: usize,
     /// Bytes that were copied so far, and before this round.
     copied: usize,
     copied_before: usize,
     rounds: u8,
+}
+
+/// The reason why a list with details cannot be had.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ListRefusal {
+    /// The client may not read one of the children.
+    UnreadableChild,
+    /// The children's data exceed [their limit](Details::data).
+    TooMuchData,
 }
 
 /// A whole list. Each column has one entry for each child, or none.
@@ -75,20 +84,25 @@ impl Listing {
         self.copied
     }
 
-    /// Copies a slice of the list. Returns whether a further slice would shorten [`Listing::complete`].
+    /// Copies a slice of a list without details. Returns whether a further slice would shorten [`Listing::finish`].
     pub fn advance(&mut self, parent: &Znode<'_>) -> bool {
+        self.advance_for(parent, &|_| false)
+    }
+
+    /// Copies a slice of any list. Returns whether a further slice would shorten [`Listing::complete`].
+    pub fn advance_for(&mut self, parent: &Znode<'_>, may_read: MayRead<'_>) -> bool {
         self.follow(parent);
         // Fewer changes fit between longer slices, so a further round can catch up with busy writers.
         let end = self.copied + (SLICE << (2 * self.rounds.min(ROUNDS - 1)));
         for part in self.next..self.parts.len() {
-            if self.has_too_much_data() {
+            if self.check().is_err() {
                 return false;
             }
             if self.copied >= end {
                 self.next = part;
                 return true;
             }
-            self.renew(part, parent);
+            self.renew(part, parent, may_read);
         }
         self.next = 0;
         self.rounds = self.rounds.saturating_add(1);
@@ -96,29 +110,27 @@ impl Listing {
         self.copied - before > SLICE && self.rounds < ROUNDS
     }
 
-    /// Copies all that is missing or outdated. Stops and returns `false` if the data exceed [their limit](Details::data).
-    pub fn complete(&mut self, parent: &Znode<'_>) -> bool {
+    /// Copies all that is missing or outdated. `may_read` must be that of all slices before.
+    ///
+    /// # Errors
+    /// If the list cannot be had. Copying stops then.
+    pub fn complete(
+        &mut self,
+        parent: &Znode<'_>,
+        may_read: MayRead<'_>,
+    ) -> Result<(), ListRefusal> {
         self.follow(parent);
-        // Outdated data must not count towards the limit.
+        // Outdated parts must not cause a refusal.
         for part in 0..self.parts.len() {
             if self.parts[part].count != Some(self.count_of(part, parent)) {
-                self.data_len -= take(&mut self.parts[part]).data_len;
+                self.set_part(part, Part::default());
             }
         }
         for part in 0..self.parts.len() {
-            if self.has_too_much_data() {
-                break;
-            }
-            self.renew(part, parent);
+            self.check()?;
+            self.renew(part, parent, may_read);
         }
-        !self.has_too_much_data()
-    }
-
-    /// Returns the access control lists of the children whose details were looked at; some more than once.
-    /// Call it right after [`Listing::complete`], with the same state of the tree.
-    pub fn access_lists<'t>(&self, parent: &Znode<'t>) -> impl Iterator<Item = &'t AccessList> {
-        let numbers = self.parts.iter().flat_map(|part| &part.acls);
-        numbers.map(|number| parent.access_list(*number))
+        self.check()
     }
 
     /// Bytes of all entries that are copied.
@@ -140,9 +152,10 @@ impl Listing {
         columns
     }
 
-    /// Returns the present names in pieces, as [`Znode::encode_children`] has them behind their number.
+    /// Returns the present names of a list without details in pieces, as [`Znode::encode_children`] has them behind their number.
     pub fn finish(mut self, parent: &Znode<'_>) -> impl Iterator<Item = Vec<u8>> + use<> {
-        self.complete(parent);
+        // Only details can be refused.
+        let _ = self.complete(parent, &|_| false);
         self.parts.into_iter().map(|part| part.names)
     }
 
@@ -154,9 +167,22 @@ impl Listing {
         self.source.as_ref().is_some_and(is_same)
     }
 
-    fn has_too_much_data(&self) -> bool {
+    fn check(&self) -> Result<(), ListRefusal> {
         let most = self.details.and_then(|details| details.data);
-        most.is_some_and(|most| self.data_len > most)
+        if self.refused > 0 {
+            Err(ListRefusal::UnreadableChild)
+        } else if most.is_some_and(|most| self.data_len > most) {
+            Err(ListRefusal::TooMuchData)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn set_part(&mut self, part: usize, new: Part) {
+        let old = &self.parts[part];
+        self.data_len = self.data_len - old.data_len + new.data_len;
+        self.refused = self.refused - usize::from(old.is_refused) + usize::from(new.is_refused);
+        self.parts[part] = new;
     }
 
     /// Takes on the parent's number of parts. Drops the copies if these are from another znode.
@@ -166,27 +192,24 @@ impl Listing {
             let fitting = 1 << (SLICE / name.max(1)).max(1).ilog2();
             self.part_len = self.counted_together().min(fitting);
             self.source = Some((parent.changes().identity.clone(), parent.number()));
-            (self.parts, self.data_len) = (Vec::new(), 0);
+            (self.parts, self.data_len, self.refused) = (Vec::new(), 0, 0);
         }
         let parts = parent.child_count().div_ceil(self.part_len);
-        let kept = parts.min(self.parts.len());
-        let dropped = self.parts.drain(kept..).map(|part| part.data_len);
-        self.data_len -= dropped.sum::<usize>();
+        (parts..self.parts.len()).for_each(|part| self.set_part(part, Part::default()));
         self.parts.resize_with(parts, Part::default);
     }
 
     /// Copies a part, unless its copy is still right.
-    fn renew(&mut self, part: usize, parent: &Znode<'_>) {
+    fn renew(&mut self, part: usize, parent: &Znode<'_>, may_read: MayRead<'_>) {
         let count = Some(self.count_of(part, parent));
         if count == self.parts[part].count {
             return;
         }
         let start = part * self.part_len;
         let places = start..parent.child_count().min(start + self.part_len);
-        let (copy, work) = Part::copy(parent, places, self.details.as_ref());
+        let (copy, work) = Part::copy(parent, places, self.details.as_ref(), may_read);
         self.copied += work;
-        self.data_len = self.data_len - self.parts[part].data_len + copy.data_len;
-        self.parts[part] = Part { count, ..copy };
+        self.set_part(part, Part { count, ..copy });
     }
 
     /// Number of children that share a count of changes.

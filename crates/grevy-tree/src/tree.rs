@@ -289,7 +289,7 @@ impl Tree {
     ) -> impl Iterator<Item = Znode<'_>> {
         let own = self.ephemerals.get(&session);
         let ids = own.into_iter().flat_map(move |own| own.ids.range(from..));
-        ids.map(|&id| Znode::new(self, id))
+        self.warming(ids.copied()).map(|id| Znode::new(self, id))
     }
 
     /// All ephemeral znodes with their sessions, from this session and [number](Znode::number) on.

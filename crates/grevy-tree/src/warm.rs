@@ -3,13 +3,19 @@
 //! In a large tree, an operation on a znode mostly waits for memory: for the index, the znode, its
 //! name and its data, in turn. Loading many znodes together takes hardly longer than loading one.
 
-use crate::arena::UNLOADED;
+use crate::arena::{NO_PARENT, ROOT, UNLOADED};
 use crate::prefetch::prefetch;
 use crate::tree::Tree;
 use crate::znode::Znode;
+use core::mem::replace;
+use grevy_proto::path::above;
 
 /// Number of znodes that are asked for together.
 pub(crate) const AT_ONCE: usize = 32;
+/// Most levels of ancestors that are loaded with their znodes.
+const LEVELS: usize = 4;
+/// Up to this many ancestors of a whole group are most likely in the cache already.
+const SHARED: usize = 2;
 
 impl Tree {
     /// Loads the znodes at these paths, which need not be well-formed. Only affects speed.
@@ -50,13 +56,79 @@ impl Tree {
 
     /// Loads the znodes whose paths have these hashes, up to [`AT_ONCE`] of them.
     pub(crate) fn warm_hashes(&self, hashes: impl Iterator<Item = u32>) {
-        let (mut asked, mut ids) = ([0; AT_ONCE], [0; AT_ONCE]);
+        self.warm_ids(self.guess_ids(&mut [0; AT_ONCE], hashes));
+    }
+
+    /// Loads the parents of these paths, with all that a new or a removed child changes in them.
+    pub(crate) fn warm_families<'a>(&self, paths: impl Iterator<Item = &'a str>) {
+        self.in_groups(parents_of(paths), |hashes| {
+            let (arena, mut room) = (&self.arena, [0; AT_ONCE]);
+            let parents = self.guess_ids(&mut room, hashes.iter().copied());
+            self.warm_ids(parents);
+            parents.iter().for_each(|id| arena.touch_extra(*id));
+            // The last child takes the place of a removed one.
+            let lasts = (parents.iter()).filter_map(|id| arena.node(*id).children().last());
+            lasts.clone().for_each(prefetch);
+            lasts.for_each(|id| arena.touch(*id));
+        });
+    }
+
+    /// Returns the ids, and loads their znodes in groups.
+    pub(crate) fn warming(&self, mut ids: impl Iterator<Item = u32>) -> impl Iterator<Item = u32> {
+        let next_group = move || {
+            let mut room = [0; AT_ONCE];
+            let group = fill(&mut room, ids.by_ref());
+            self.warm_ids(group);
+            let len = group.len();
+            (len > 0).then(|| room.into_iter().take(len))
+        };
+        core::iter::from_fn(next_group).flatten()
+    }
+
+    /// Returns the ids that most likely have these hashes.
+    fn guess_ids<'r>(&self, room: &'r mut [u32], hashes: impl Iterator<Item = u32>) -> &'r [u32] {
+        let mut asked = [0; AT_ONCE];
         let asked = fill(&mut asked, hashes.inspect(|hash| self.index.touch(*hash)));
-        let guesses = asked.iter().filter_map(|hash| self.index.guess(*hash));
-        for id in fill(&mut ids, guesses.inspect(|id| self.arena.touch(*id))) {
-            self.arena.touch_bytes(*id);
+        fill(
+            room,
+            asked.iter().filter_map(|hash| self.index.guess(*hash)),
+        )
+    }
+
+    /// Loads up to [`AT_ONCE`] znodes. Comparing or making a path needs the ancestors, too.
+    fn warm_ids(&self, ids: &[u32]) {
+        let arena = &self.arena;
+        ids.iter().for_each(|id| arena.touch(*id));
+        ids.iter().for_each(|id| arena.touch_bytes(*id));
+        let mut level = [0; AT_ONCE];
+        let mut len = fill(&mut level, ids.iter().copied()).len();
+        for _ in 0..LEVELS {
+            let (below, mut last) = (level, ROOT);
+            let parents = below[..len].iter().map(|id| arena.node(*id).parent);
+            let distinct = parents.filter(|id| *id != NO_PARENT && *id != replace(&mut last, *id));
+            let parents = fill(&mut level, distinct);
+            len = parents.len();
+            if len <= SHARED {
+                return;
+            }
+            parents.iter().for_each(|id| arena.touch(*id));
+            for &id in parents {
+                arena.touch_bytes(id);
+                arena.touch_extra(id);
+            }
         }
     }
+}
+
+/// Returns the parents' paths, once for siblings that follow each other.
+pub(crate) fn parents_of<'a>(
+    paths: impl Iterator<Item = &'a str>,
+) -> impl Iterator<Item = &'a [u8]> {
+    let mut last = "";
+    let parents = paths
+        .map(above)
+        .filter(move |it| *it != replace(&mut last, it));
+    parents.map(str::as_bytes)
 }
 
 /// Takes as many numbers as `room` has places for, and returns them.

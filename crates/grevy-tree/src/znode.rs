@@ -96,13 +96,7 @@ impl<'a> Znode<'a> {
     /// The znode's access control list, to check permissions.
     #[inline]
     pub fn access(&self) -> &'a AccessList {
-        self.access_list(self.acl_number())
-    }
-
-    /// Returns the access control list that has this number in the znode's tree.
-    #[inline]
-    pub(crate) fn access_list(&self, number: u32) -> &'a AccessList {
-        self.tree.acls.list(number)
+        self.tree.acls.list(self.acl_number())
     }
 
     /// The number of the access control list.

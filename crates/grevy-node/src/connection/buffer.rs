@@ -264,6 +264,10 @@ impl OutputBuffer {
                     }
                 }
                 self.tail.drain(..done);
+                // The memory of many results that were not left out would count twice.
+                if done >= LONG_TAIL {
+                    self.tail.shrink_to_fit();
+                }
             }
         }
     }

@@ -21,7 +21,7 @@ use grevy_proto::request::{Check, Read};
 use grevy_proto::{Decode, DecodeError, Encode, ErrorCode, OpCode, Reader, Stat};
 use grevy_tree::permission::Checker;
 use grevy_tree::watch::WatchMode;
-use grevy_tree::{Columns, Details, Listing, Tree, Znode};
+use grevy_tree::{Columns, Details, ListRefusal, Listing, Tree, Znode};
 
 /// A list with data may be this many times as long as the answers that are limited.
 const LONG_LISTS: usize = 4;
@@ -147,18 +147,20 @@ fn copy_details<W>(
     let drafted = aids.take_listing(&parent, Some(details));
     let was_drafted = drafted.is_some();
     let mut listing = drafted.unwrap_or_else(|| Listing::with(Some(details)));
-    let is_whole = listing.complete(&parent);
+    let may_read = |child: &Znode<'_>| check(caller, aids.checker, child, view).is_ok();
+    let result = listing.complete(&parent, &may_read);
     let len = listing.encoded_len();
-    let may_read = |acl| view.config.may_read(aids.checker, acl, caller.ids);
-    let refusal = if !listing.access_lists(&parent).all(may_read) {
-        ErrorCode::NoAuth
-    } else if !is_whole || details.data.is_some_and(|most| len > most) {
-        TOO_LONG
-    } else {
-        return Ok((listing.into_columns(), was_drafted || len >= VERY_LONG_LIST));
+    let refusal = match result {
+        Err(ListRefusal::UnreadableChild) => ErrorCode::NoAuth,
+        Ok(()) if details.data.is_none_or(|most| len <= most) => {
+            return Ok((listing.into_columns(), was_drafted || len >= VERY_LONG_LIST));
+        }
+        _ => TOO_LONG,
     };
-    // The copy counts for the limit of a multiRead all the same.
-    caller.looked_at += len / LIST_ENTRY;
+    // A needless copy counts for the limit of a multiRead. A draft has counted its own already.
+    if refusal == TOO_LONG || !was_drafted {
+        caller.looked_at += len / LIST_ENTRY;
+    }
     // The shell frees the draft after the tree is unlocked.
     if let Some(drafted) = aids.drafted.as_mut().filter(|_| was_drafted) {
         drafted.lists.put(listing);

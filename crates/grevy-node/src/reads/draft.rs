@@ -10,6 +10,7 @@ pub(super) use run::Run;
 use super::dialect::expected_of_details;
 use super::wanted::{Content, Wanted};
 use super::{Caller, LIST_ENTRY, VERY_LONG_LIST, expected_of_children};
+use crate::config::NodeConfig;
 use crate::connection::{ClientId, View};
 use crate::dialect::SpokenDialect;
 use crate::watches::Watches;
@@ -28,6 +29,8 @@ const SLICE: usize = 256 << 10;
 const ROUNDS: u32 = 3;
 /// Most parts in a run. One change outdates all of them.
 const RUN: usize = 16;
+/// Finding a znode takes as long as copying this many bytes.
+const LOOKUP: usize = 256;
 /// A list is kept out of runs from this expected length on: 1,000 children.
 const LONG_LIST: usize = 50_000;
 
@@ -106,9 +109,10 @@ impl AnswerDraft {
         let end = self.copied + (SLICE << (2 * self.rounds.min(ROUNDS - 1)));
         let checker = Checker::for_one_client();
         while self.copied < end {
-            while self.next == self.sections.len() {
-                if !self.plan(&checker, view) {
-                    return self.end_round();
+            if self.next == self.sections.len() {
+                match self.plan(&checker, view) {
+                    true => continue,
+                    false => return self.end_round(),
                 }
             }
             // A longer answer is refused.
@@ -125,7 +129,9 @@ impl AnswerDraft {
                 }
                 Section::List(listing, path) => {
                     let (parent, before) = (view.tree.get(path), listing.copied());
-                    let goes_on = parent.is_some_and(|it| listing.advance(&it));
+                    let may_read =
+                        |it: &Znode<'_>| self.request.may_read(&checker, it, view.config);
+                    let goes_on = parent.is_some_and(|it| listing.advance_for(&it, &may_read));
                     self.copied += listing.copied() - before;
                     if goes_on {
                         return true;
@@ -156,6 +162,7 @@ impl AnswerDraft {
                 OpCode::MultiRead => Wanted::next_part(&mut reader, view.config),
                 _ => Wanted::decode(*op, &mut reader, view.config),
             };
+            let wanted = wanted.filter(|it| self.request.may_have(it));
             Some((wanted?, record.len() - reader.rest().len()))
         };
         let most = match op {
@@ -178,19 +185,19 @@ impl AnswerDraft {
             let start = core::mem::replace(&mut self.planned, *end);
             let znode = view.tree.get(&wanted.path);
             let len = znode.map_or(0, |it| expected(wanted.content, it, view.tree));
-            let may_read = |it: Znode<'_>| {
-                view.config
-                    .may_read(checker, it.access(), &self.request.ids)
-            };
             match wanted.content {
                 Content::Children(details) if len >= LONG_LIST => {
                     open = None;
-                    if znode.is_some_and(may_read) {
+                    self.copied += LOOKUP;
+                    if znode.is_some_and(|it| self.request.may_read(checker, &it, view.config)) {
                         let list = Section::List(Listing::with(details), (*wanted.path).into());
                         self.sections.push(list);
                     }
                 }
-                _ if !self.request.fits_run(wanted) => open = None,
+                _ if !self.request.fits_run(wanted) => {
+                    open = None;
+                    self.copied += LOOKUP;
+                }
                 _ => {
                     match (open, self.sections.last_mut()) {
                         (Some(_), Some(Section::Run(run))) => run.parts.end = *end,
@@ -223,6 +230,17 @@ impl AnswerDraft {
 }
 
 impl Request {
+    fn may_read(&self, checker: &Checker, znode: &Znode<'_>, config: &NodeConfig) -> bool {
+        config.may_read(checker, znode.access(), &self.ids)
+    }
+
+    /// Whether a part is well-formed in the client's dialect.
+    fn may_have(&self, wanted: &Wanted<'_>) -> bool {
+        self.op != OpCode::MultiRead
+            || self.speaks == SpokenDialect::Keeper
+            || matches!(wanted.op, OpCode::GetData | OpCode::GetChildren)
+    }
+
     /// Whether a part has no effect but its result, and depends only on its znode and that one's children.
     fn fits_run(&self, wanted: &Wanted<'_>) -> bool {
         // Only ClickHouse's parts set watches, or read what the server tells about itself.
@@ -244,10 +262,11 @@ fn expected(content: Content, znode: Znode<'_>, tree: &Tree) -> usize {
 }
 
 impl Drafted {
-    /// Makes a draft of nothing but lists.
+    /// Makes a draft of the lists without details. Others may have been copied with any permissions.
     pub(crate) fn of_lists(listings: Vec<Listing>) -> Self {
         let mut drafted = Self::default();
-        listings.into_iter().for_each(|it| drafted.lists.put(it));
+        let of_names = listings.into_iter().filter(|it| it.details().is_none());
+        of_names.for_each(|it| drafted.lists.put(it));
         drafted
     }
 
@@ -257,13 +276,18 @@ impl Drafted {
         (request.op == op && *request.record == *record).then_some(request.expected)
     }
 
-    /// Takes the runs, if these were made for this multiRead of this caller.
-    pub(super) fn take_runs(&mut self, caller: &Caller<'_>, record: &[u8]) -> Vec<Run> {
-        let is_callers =
+    /// Whether the draft has been made with this caller's permissions and dialect, or needs neither.
+    pub(super) fn is_for(&self, caller: &Caller<'_>) -> bool {
+        let is_same =
             |it: &Request| Arc::ptr_eq(&it.ids, caller.ids) && it.speaks == *caller.speaks;
-        match self.request.as_ref().is_some_and(is_callers) {
-            true if self.expected(OpCode::MultiRead, record).is_some() => take(&mut self.runs),
-            _ => Vec::new(),
+        self.request.as_ref().is_none_or(is_same)
+    }
+
+    /// Takes the runs, if these were made for this multiRead.
+    pub(super) fn take_runs(&mut self, record: &[u8]) -> Vec<Run> {
+        match self.expected(OpCode::MultiRead, record) {
+            Some(_) => take(&mut self.runs),
+            None => Vec::new(),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Finds the very long lists of names that a request asks for, for shells that copy only these ahead.
+//! Finds the very long lists of names that a request asks for.
 
 use super::wanted::{Content, Wanted};
 use super::{VERY_LONG_LIST, expected_of_children};

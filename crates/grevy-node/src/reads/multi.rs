@@ -87,7 +87,7 @@ pub(super) fn answer<W: Watches>(
 ) -> Result<Option<Gap>, Failure> {
     let (record, mut results) = (reader.rest(), Results::begin(caller));
     let drafted = aids.drafted.as_mut();
-    let runs = drafted.map_or(Vec::new(), |it| it.take_runs(caller, record));
+    let runs = drafted.map_or(Vec::new(), |it| it.take_runs(record));
     for Run { parts, made } in runs {
         let Some(made) = made.filter(|made| made.witness.holds(view.tree)) else {
             continue;

@@ -11,6 +11,7 @@ use grevy_tree::Details;
 
 /// One read of one path.
 pub(super) struct Wanted<'r> {
+    pub op: OpCode,
     pub path: Cow<'r, str>,
     pub watch: bool,
     pub content: Content,
@@ -29,12 +30,14 @@ impl<'r> Wanted<'r> {
     /// Decodes the record of a read; `None` if it is malformed, or cannot be a part of a multiRead.
     pub fn decode(op: OpCode, reader: &mut Reader<'r>, config: &NodeConfig) -> Option<Self> {
         let of_list = |request: ListWithStatAndData<'r>| Self {
+            op,
             content: Content::Children(details_of(&request, config)),
             path: request.list.path,
             watch: request.list.watch,
         };
         let of_read = |content| {
             move |Read { path, watch }| Self {
+                op,
                 path,
                 watch,
                 content,
@@ -49,6 +52,7 @@ impl<'r> Wanted<'r> {
             OpCode::FilteredList => FilteredList::decode(reader).map(|it| of_list(it.into())),
             OpCode::ListWithStatAndData => ListWithStatAndData::decode(reader).map(of_list),
             OpCode::ListRecursive => Recursive::decode(reader).map(|it| Self {
+                op,
                 path: it.path,
                 watch: false,
                 content: Content::Descendants,

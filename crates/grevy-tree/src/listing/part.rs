@@ -15,6 +15,9 @@ const STAT: usize = 68;
 /// Looking at a child takes as long as copying this many bytes.
 const LOOK: usize = 16;
 
+/// Tells whether the client may read a child. Details need that for each child, also for those that a filter leaves out.
+pub type MayRead<'a> = &'a dyn Fn(&Znode<'_>) -> bool;
+
 /// The content of a list that needs more of each child than its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Details {
@@ -64,8 +67,8 @@ pub(super) struct Part {
     pub data: Vec<ListPiece>,
     /// Bytes of all pieces with data.
     pub data_len: usize,
-    /// With details: the numbers of the access control lists, also those of children that are not listed.
-    pub acls: Vec<u32>,
+    /// Whether one of the children may not be read. Then the part has no entries.
+    pub is_refused: bool,
 }
 
 impl Part {
@@ -74,6 +77,7 @@ impl Part {
         parent: &Znode<'_>,
         places: Range<usize>,
         details: Option<&Details>,
+        may_read: MayRead<'_>,
     ) -> (Self, usize) {
         let Some(details) = details else {
             let part = Self {
@@ -87,8 +91,9 @@ impl Part {
         let (mut part, mut listed) = (Self::default(), Vec::with_capacity(places.len()));
         let mut work = places.len() * LOOK;
         for child in parent.children_loaded_ahead(places) {
-            if !part.acls.contains(&child.acl_number()) {
-                part.acls.push(child.acl_number());
+            if !may_read(&child) {
+                part.is_refused = true;
+                return (part, work);
             }
             listed.extend(Some(child).filter(|child| details.lists(child)));
         }

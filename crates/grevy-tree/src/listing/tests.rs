@@ -2,10 +2,10 @@ use super::*;
 use crate::change_counts::Witness;
 use crate::long_data::LongData;
 use crate::tree::{Tree, TreeConfig};
-use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec;
 use core::ops::Range;
+use grevy_proto::acl::perms;
 use grevy_proto::txn::{CreateKind, CreateTxn, DeleteTxn, SetAclTxn, SetDataTxn, Txn, TxnHeader};
 use grevy_proto::{Acl, Encode as _, SessionId, Xid, Zxid};
 use proptest::prelude::*;
@@ -65,7 +65,7 @@ fn copied_from(tree: &Tree) -> Listing {
 
 fn copied_with(details: Option<Details>, tree: &Tree) -> Listing {
     let mut listing = Listing::with(details);
-    while listing.advance(&tree.get("/a").unwrap()) {}
+    while listing.advance_for(&tree.get("/a").unwrap(), &may_read) {}
     listing
 }
 
@@ -75,7 +75,7 @@ fn outdated_parts(listing: &mut Listing, tree: &Tree) -> Vec<usize> {
     listing.follow(&parent);
     let (parts, mut copied) = (0..listing.parts.len(), listing.copied);
     let is_copied = |part: &usize| {
-        listing.renew(*part, &parent);
+        listing.renew(*part, &parent, &may_read);
         core::mem::replace(&mut copied, listing.copied) < copied
     };
     parts.filter(is_copied).collect()
@@ -154,6 +154,15 @@ fn set(tree: &mut Tree, path: &str, len: usize) {
     apply(tree, &Txn::SetData(set));
 }
 
+fn may_read(znode: &Znode<'_>) -> bool {
+    znode.acl()[0].perms & perms::READ != 0
+}
+
+fn allow(tree: &mut Tree, path: &str, perms: i32) {
+    let (path, acl, version) = (path.into(), vec![Acl { perms, ..Acl::OPEN }], 1);
+    apply(tree, &Txn::SetAcl(SetAclTxn { path, acl, version }));
+}
+
 fn joined(pieces: &[ListPiece]) -> Vec<u8> {
     pieces.iter().flat_map(ListPiece::bytes).copied().collect()
 }
@@ -161,14 +170,11 @@ fn joined(pieces: &[ListPiece]) -> Vec<u8> {
 /// Completes a listing of `/a`, and compares it with a list that is made child by child.
 fn assert_has_present_details(mut listing: Listing, details: Details, tree: &Tree) {
     let parent = tree.get("/a").unwrap();
-    assert!(listing.complete(&parent));
-    let found: BTreeSet<_> = listing
-        .access_lists(&parent)
-        .map(|it| it[0].perms)
-        .collect();
-    let present = parent.child_znodes().map(|child| child.acl()[0].perms);
-    assert_eq!(found, present.collect());
-
+    let is_readable = parent.child_znodes().all(|child| may_read(&child));
+    match listing.complete(&parent, &may_read) {
+        Ok(()) => assert!(is_readable),
+        Err(refusal) => return assert!(!is_readable && refusal == ListRefusal::UnreadableChild),
+    }
     let (mut children, mut names, mut stats, mut data) = (0, vec![], vec![], vec![]);
     for child in parent.child_znodes() {
         let is_ephemeral = child.stat().ephemeral_owner != SessionId::NONE;
@@ -207,13 +213,9 @@ proptest! {
                 2 => toggle(&mut tree, &format!("{path}/below")),
                 3 => set(&mut tree, &path, turn),
                 4 => set(&mut tree, &path, LongData::SHORTEST - 1 + turn % 3),
-                5 => {
-                    let acl = vec![Acl { perms: turn as i32 % 32, ..Acl::OPEN }];
-                    let set = SetAclTxn { path: path.into(), acl, version: 1 };
-                    apply(&mut tree, &Txn::SetAcl(set));
-                }
-                6 => _ = listing.complete(&tree.get("/a").unwrap()),
-                _ => _ = listing.advance(&tree.get("/a").unwrap()),
+                5 => allow(&mut tree, &path, [perms::WRITE, perms::READ, perms::ALL][turn % 3]),
+                6 => _ = listing.complete(&tree.get("/a").unwrap(), &may_read),
+                _ => _ = listing.advance_for(&tree.get("/a").unwrap(), &may_read),
             }
         }
         assert_has_present_details(listing, details, &tree);
@@ -245,10 +247,23 @@ fn copying_stops_at_the_limit_for_data_and_goes_on_once_these_are_shorter() {
     let data = Some(10_000);
     let details = Details { data, ..EVERYTHING };
     let mut listing = copied_with(Some(details), &tree);
-    assert!(!listing.complete(&tree.get("/a").unwrap()));
+    let result = listing.complete(&tree.get("/a").unwrap(), &may_read);
+    assert_eq!(result, Err(ListRefusal::TooMuchData));
     assert!(listing.copied < 15_000, "{} bytes", listing.copied);
     (0..100).for_each(|number| set(&mut tree, &format!("/a/{number:04}"), 10));
     assert_has_present_details(listing, details, &tree);
+}
+
+#[test]
+fn copying_stops_at_an_unreadable_child_and_goes_on_once_that_is_readable() {
+    let mut tree = tree_with(0..100);
+    allow(&mut tree, "/a/0005", perms::WRITE);
+    let mut listing = copied_with(Some(EVERYTHING), &tree);
+    let result = listing.complete(&tree.get("/a").unwrap(), &may_read);
+    assert_eq!(result, Err(ListRefusal::UnreadableChild));
+    assert!(listing.copied() < 500, "{} bytes", listing.copied());
+    allow(&mut tree, "/a/0005", perms::READ);
+    assert_has_present_details(listing, EVERYTHING, &tree);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::{Preparer, next_version, parent_of};
 use crate::ephemeral_type::EphemeralType;
-use crate::warm::AT_ONCE;
+use crate::warm::{AT_ONCE, parents_of};
 use grevy_proto::acl::perms;
 use grevy_proto::path::above;
 use grevy_proto::request::{Delete, PathOnly};
@@ -77,6 +77,8 @@ impl Preparer<'_> {
         for some in paths.chunks(AT_ONCE) {
             let bytes = some.iter().map(|path| path.as_ref().as_bytes());
             self.pending.warm(self.tree, bytes);
+            self.pending
+                .warm(self.tree, parents_of(some.iter().map(AsRef::as_ref)));
             for siblings in some.chunk_by(|a, b| above(a.as_ref()) == above(b.as_ref())) {
                 let parent = above(siblings[0].as_ref());
                 self.count_children(parent, -siblings.len().cast_signed(), None);

@@ -1,6 +1,7 @@
 //! Prepares multis: several operations under one zxid, each based on the ones before it.
 
 use super::Preparer;
+use crate::warm::parents_of;
 use alloc::vec::Vec;
 use grevy_proto::multi::{MultiOp, MultiOps};
 use grevy_proto::request::{CreateMode, CreateTtl};
@@ -46,6 +47,10 @@ impl Preparer<'_> {
             }
             let paths = next.iter().map(|op| op.path().as_bytes());
             self.pending.warm(self.tree, paths);
+            let needs_parent =
+                |op: &&MultiOp<'_>| !matches!(op, MultiOp::SetData(_) | MultiOp::Check(_));
+            let children = next.iter().filter(needs_parent).map(MultiOp::path);
+            self.pending.warm(self.tree, parents_of(children));
             for op in next.drain(..) {
                 if failed {
                     txns.push(Txn::Error(ErrorCode::RuntimeInconsistency.wire()));

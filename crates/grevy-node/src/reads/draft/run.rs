@@ -1,6 +1,6 @@
 //! The results for some parts of a multiRead, made ahead of the answer.
 
-use super::Request;
+use super::{LOOKUP, Request};
 use crate::connection::{ConnectionStats, View};
 use crate::reads::multi::Results;
 use crate::reads::wanted::{Content, Wanted};
@@ -11,9 +11,6 @@ use core::ops::Range;
 use grevy_proto::Reader;
 use grevy_tree::Witness;
 use grevy_tree::permission::Checker;
-
-/// Finding a znode takes as long as copying this many bytes.
-const LOOKUP: usize = 256;
 
 /// Parts that follow each other, and have no effect but their results.
 #[derive(Debug)]

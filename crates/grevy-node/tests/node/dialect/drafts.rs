@@ -1,6 +1,6 @@
 //! Answers to multiReads that are drafted in slices, in both dialects.
 
-use super::long_lists::with_details;
+use super::long_lists::{with_details, with_long_list};
 use super::*;
 use proptest::collection::vec as several;
 use proptest::prelude::*;
@@ -155,4 +155,45 @@ fn a_draft_serves_neither_another_request_nor_another_client() {
         world.lend_draft(asker, draft);
         assert_eq!(ask(&mut world, asker, op, &gets(path, 3)).body, expected);
     }
+}
+
+#[test]
+fn parts_that_the_dialect_lacks_are_not_drafted() {
+    let (mut world, _, _) = with_long_list();
+    let (client, op) = (world.connect().0, OpCode::MultiRead);
+    let request = gets("/", 1).and(OpCode::ListWithStatAndData, &with_details("/a", Kind::All));
+    let mut draft = world.begin_draft(client, op, &request, FORCED).unwrap();
+    assert!(!world.draft_slice(&mut draft));
+    world.lend_draft(client, draft);
+    let code = outcome(&mut world, client, op, &request);
+    assert_eq!(code, ErrorCode::MarshallingError);
+}
+
+#[test]
+fn parts_with_watches_are_passed_over_in_slices() {
+    let (world, client) = world_with(32 << 20, true);
+    let (path, watch) = ("/".into(), true);
+    let read = Read { path, watch };
+    let request = (0..30_720).fold(Parts::default(), |it, _| it.and(OpCode::Exists, &read));
+    assert_eq!(world.draft(client, OpCode::MultiRead, &request), 30 + 1);
+}
+
+#[test]
+fn a_long_list_with_an_unreadable_last_child_refuses_only_its_own_part() {
+    let (mut world, client) = world_with(200_000, true);
+    create(&mut world, &["/a"]);
+    for number in 0..100 {
+        create(&mut world, &[&format!("/a/{number}")]);
+        world.set(client, &format!("/a/{number}"), &[1; 5_000]);
+    }
+    hide(&mut world, "/a/99");
+    let list = Parts::default().and(OpCode::ListWithStatAndData, &with_details("/a", Kind::All));
+    let (op, request) = (OpCode::MultiRead, list.and(OpCode::Exists, &read("/a")));
+    let mut draft = world.begin_draft(client, op, &request, FORCED).unwrap();
+    while world.draft_slice(&mut draft) {}
+    world.lend_draft(client, draft);
+    let body = ask(&mut world, client, op, &request).body;
+    let mut reader = Reader::new(&body);
+    let codes = [(); 2].map(|()| MultiHeader::decode(&mut reader).unwrap().err);
+    assert_eq!(codes, [ErrorCode::NoAuth.wire(), 0]);
 }

@@ -3,7 +3,7 @@
 use super::*;
 
 /// Returns a world in which `/a` has a very long list of several pieces, and the names in it.
-fn with_long_list() -> (World, ClientId, Vec<String>) {
+pub(super) fn with_long_list() -> (World, ClientId, Vec<String>) {
     let mut world = World::with(NodeConfig {
         dialect: Some(Dialect::new(true, 1_048_575)),
         ..NodeConfig::default()
