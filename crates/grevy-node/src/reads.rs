@@ -11,12 +11,14 @@ pub(crate) use draft::Request as DraftRequest;
 pub use draft::{AnswerDraft, Drafted};
 pub(crate) use gap::{Entries, Gap};
 pub(crate) use long_lists::parents_of_long_lists;
+pub use multi::has_lists;
 
 use crate::auth;
 use crate::connection::{ClientId, ConnectionStats, View};
 use crate::dialect::SpokenDialect;
 use crate::watches::Watches;
 use alloc::borrow::Cow;
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use gap::Gaps;
@@ -161,7 +163,11 @@ pub(crate) fn answer_with_gap<W: Watches>(
             let drafted = drafted.filter(|it| it.is_for(caller));
             record(
                 caller,
-                &mut Aids { checker, drafted },
+                &mut Aids {
+                    checker,
+                    drafted,
+                    watches: None,
+                },
                 op,
                 &mut reader,
                 view,
@@ -271,9 +277,24 @@ fn expected_of_list(entries: usize, text: usize) -> usize {
 struct Aids<'a> {
     checker: &'a Checker,
     drafted: Option<&'a mut Drafted>,
+    /// In a draft: the watches that are to be set with the answer.
+    watches: Option<Vec<(String, WatchMode)>>,
 }
 
 impl Aids<'_> {
+    fn watch<W: Watches>(
+        &mut self,
+        caller: &Caller<'_>,
+        path: &str,
+        mode: WatchMode,
+        view: View<'_, W>,
+    ) {
+        match &mut self.watches {
+            Some(later) => later.push((path.into(), mode)),
+            None => add_watch(caller, path, mode, view),
+        }
+    }
+
     /// Takes the draft's copy of a list.
     fn take_listing(&mut self, parent: &Znode<'_>, details: Option<Details>) -> Option<Listing> {
         self.drafted.as_mut()?.lists.take(parent, details)
@@ -316,7 +337,7 @@ fn record<W: Watches>(
                 None => None,
             };
             if watch {
-                add_watch(caller, &path, WatchMode::Data, view);
+                aids.watch(caller, &path, WatchMode::Data, view);
             }
             let znode = znode.ok_or(ErrorCode::NoNode)?;
             znode.stat().encode(caller.output);
@@ -332,7 +353,7 @@ fn record<W: Watches>(
                 *caller.speaks = SpokenDialect::Misunderstood;
             }
             if watch {
-                add_watch(caller, &path, WatchMode::Data, view);
+                aids.watch(caller, &path, WatchMode::Data, view);
             }
             if let Some(data) = znode.long_data() {
                 return Ok(Some(Gap::of_data(&znode, data, caller.output)));
@@ -343,7 +364,7 @@ fn record<W: Watches>(
             let Read { path, watch } = Read::decode(reader)?;
             let znode = readable(caller, checker, &path, view)?;
             if watch {
-                add_watch(caller, &path, WatchMode::Child, view);
+                aids.watch(caller, &path, WatchMode::Child, view);
             }
             let gap = list_children(znode, aids, caller.output);
             if op == OpCode::GetChildren2 {

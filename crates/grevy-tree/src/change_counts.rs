@@ -14,6 +14,8 @@ const NAMES: usize = if cfg!(test) { 4 } else { 1024 };
 const DETAILS: usize = if cfg!(test) { 2 } else { 64 };
 /// Most counts of each kind for single znodes. A multiRead names 60,000 znodes at most, unless the limit for requests is raised.
 const ZNODES: u32 = if cfg!(test) { 64 } else { 1 << 18 };
+/// Most descendants of one znode that a witness vouches for.
+const SUBTREE: usize = if cfg!(test) { 8 } else { 4096 };
 
 /// All counts of a tree.
 #[derive(Default)]
@@ -123,11 +125,24 @@ enum Subject {
     Creations,
 }
 
+/// The znodes that a read shows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reach {
+    /// One znode, and the names of its children.
+    Znode,
+    /// Its children, too.
+    Children,
+    /// All its descendants.
+    Descendants,
+}
+
 /// Tells whether reads of some paths would still have the answers that they had when the paths were added.
 #[derive(Debug)]
 pub struct Witness {
     tree: Arc<()>,
     counts: Vec<(Subject, u32)>,
+    /// Whether a subtree was too large to vouch for.
+    is_void: bool,
 }
 
 impl Witness {
@@ -136,24 +151,104 @@ impl Witness {
         Self {
             tree: tree.arena.changes.identity.clone(),
             counts: Vec::new(),
+            is_void: false,
         }
     }
 
-    /// Adds the znode at a path with its children's names, or its absence. `with_children` adds all else about the children.
-    pub fn add(&mut self, tree: &Tree, path: &str, with_children: bool) {
-        let parent = || split_path(path).and_then(|(parent, _)| tree.get(parent));
-        let subject = match tree.get(path) {
-            Some(znode) if with_children => Subject::Family(znode.number()),
-            Some(znode) => Subject::Znode(znode.number()),
-            None => parent().map_or(Subject::Creations, |it| Subject::Znode(it.number())),
-        };
-        self.counts.push((subject, tree.arena.changes.of(subject)));
+    /// Adds what a read of this reach shows at a path, or the absence of a znode there.
+    pub fn add(&mut self, tree: &Tree, path: &str, reach: Reach) {
+        let mut add = |subject| self.counts.push((subject, tree.arena.changes.of(subject)));
+        match (tree.get(path), reach) {
+            (Some(znode), Reach::Znode) => add(Subject::Znode(znode.number())),
+            (Some(znode), Reach::Children) => add(Subject::Family(znode.number())),
+            (Some(znode), Reach::Descendants) if znode.descendant_count() <= SUBTREE => {
+                let has_family =
+                    |id: &u32| *id == znode.number() || !tree.arena.node(*id).children().is_empty();
+                let parents = tree
+                    .arena
+                    .subtree(znode.number())
+                    .into_iter()
+                    .filter(has_family);
+                parents.map(Subject::Family).for_each(add);
+            }
+            (Some(_), Reach::Descendants) => self.is_void = true,
+            (None, _) => {
+                let parent = split_path(path).and_then(|(parent, _)| tree.get(parent));
+                add(parent.map_or(Subject::Creations, |it| Subject::Znode(it.number())));
+            }
+        }
     }
 
     /// Whether nothing has changed at the paths. May say no although nothing has.
     pub fn holds(&self, tree: &Tree) -> bool {
         let changes = &tree.arena.changes;
         let is_same = |&(subject, count): &_| changes.of(subject) == count;
-        Arc::ptr_eq(&self.tree, &changes.identity) && self.counts.iter().all(is_same)
+        !self.is_void
+            && Arc::ptr_eq(&self.tree, &changes.identity)
+            && self.counts.iter().all(is_same)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::listing::tests::{set, toggle, tree_with};
+
+    fn witness(tree: &Tree, path: &str, reach: Reach) -> Witness {
+        let mut witness = Witness::of(tree);
+        witness.add(tree, path, reach);
+        witness
+    }
+
+    #[test]
+    fn a_witness_notices_the_changes_that_a_read_would_show() {
+        let reads = [
+            ("/a", Reach::Znode),
+            ("/a", Reach::Children),
+            ("/a", Reach::Descendants),
+            ("/a/0001", Reach::Znode),
+            ("/a/new", Reach::Znode),
+            ("/no/parent", Reach::Znode),
+        ];
+        // Each change has an `x` for each read whose witness no longer holds.
+        type Change = fn(&mut Tree);
+        let changes: [(Change, &str); 7] = [
+            (|tree| set(tree, "/b", 1), "......"),
+            (|tree| set(tree, "/a", 1), "xxx.x."),
+            (|tree| set(tree, "/a/0001", 1), ".xxx.."),
+            (|tree| toggle(tree, "/a/0000/below/new"), "..x..x"),
+            (|tree| toggle(tree, "/a/0001"), "xxxxx."),
+            (|tree| toggle(tree, "/a/new"), "xxx.xx"),
+            (|tree| *tree = tree_with(0..2), "xxxxxx"),
+        ];
+        for (change, expected) in changes {
+            let mut tree = tree_with(0..2);
+            toggle(&mut tree, "/a/0000/below");
+            let witnesses = reads.map(|(path, reach)| witness(&tree, path, reach));
+            change(&mut tree);
+            let found = witnesses.map(|it| if it.holds(&tree) { b'.' } else { b'x' });
+            assert_eq!(str::from_utf8(&found), Ok(expected));
+        }
+    }
+
+    #[test]
+    fn no_witness_vouches_for_a_large_subtree() {
+        let trees = [SUBTREE, SUBTREE + 1].map(|children| tree_with(0..children));
+        let holds = trees.map(|tree| witness(&tree, "/a", Reach::Descendants).holds(&tree));
+        assert_eq!(holds, [true, false]);
+    }
+
+    #[test]
+    fn counts_take_no_memory_without_copies() {
+        let mut tree = tree_with(0..100);
+        set(&mut tree, "/a/0050", 1);
+        let changes = &tree.arena.changes;
+        let all = [
+            &changes.own,
+            &changes.children,
+            &changes.names,
+            &changes.details,
+        ];
+        assert!(all.iter().all(|counts| counts.0.is_empty()));
     }
 }

@@ -38,7 +38,7 @@ pub mod znode;
 
 pub use apply::{Applied, AppliedOp, OrphanEphemeral, Progress};
 pub use change::{Change, ChangeKind};
-pub use change_counts::Witness;
+pub use change_counts::{Reach, Witness};
 pub use charset::{Charset, Encoding};
 pub use descent::Kinship;
 pub use ephemeral_type::EphemeralType;

@@ -6,7 +6,7 @@
 mod part;
 mod stock;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 pub use part::{Details, ListPiece, MayRead};
 pub use stock::ListingStock;

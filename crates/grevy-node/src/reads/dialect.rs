@@ -5,7 +5,7 @@
 
 use super::multi::{Results, sum_of_parts};
 use super::{
-    Aids, Caller, Failure, Gap, Gaps, LIST_ENTRY, STAT, VERY_LONG_LIST, add_watch, check,
+    Aids, Caller, Failure, Gap, Gaps, LIST_ENTRY, STAT, VERY_LONG_LIST, check,
     expected_of_children, expected_of_one, list_children, readable, record,
 };
 use crate::config::NodeConfig;
@@ -129,7 +129,7 @@ fn list<W: Watches>(
         }
     }
     if request.list.watch {
-        add_watch(caller, &request.list.path, WatchMode::Child, view);
+        aids.watch(caller, &request.list.path, WatchMode::Child, view);
     }
     Ok(gaps.together())
 }

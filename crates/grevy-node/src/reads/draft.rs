@@ -172,13 +172,6 @@ impl AnswerDraft {
         let parts: Vec<_> = core::iter::from_fn(&mut next).take(most).collect();
         let paths = parts.iter().map(|(wanted, _)| wanted.path.as_bytes());
         view.tree.warm(paths);
-        let lists = parts
-            .iter()
-            .filter(|(it, _)| matches!(it.content, Content::Children(_)));
-        let parents: Vec<_> = lists
-            .filter_map(|(it, _)| view.tree.get(&it.path))
-            .collect();
-        view.tree.warm_children(parents.into_iter());
         // The expected length of the last section, if that is a run with room for more parts.
         let mut open = None;
         for (wanted, end) in &parts {
@@ -194,7 +187,7 @@ impl AnswerDraft {
                         self.sections.push(list);
                     }
                 }
-                _ if !self.request.fits_run(wanted) => {
+                _ if !self.request.fits_run(wanted, len) => {
                     open = None;
                     self.copied += LOOKUP;
                 }
@@ -241,13 +234,13 @@ impl Request {
             || matches!(wanted.op, OpCode::GetData | OpCode::GetChildren)
     }
 
-    /// Whether a part has no effect but its result, and depends only on its znode and that one's children.
-    fn fits_run(&self, wanted: &Wanted<'_>) -> bool {
-        // Only ClickHouse's parts set watches, or read what the server tells about itself.
-        let has_effect = wanted.watch || wanted.path.starts_with("/keeper/");
-        self.op == OpCode::MultiRead
-            && wanted.content != Content::Descendants
-            && !(has_effect && self.speaks == SpokenDialect::Keeper)
+    /// Whether a part of this expected length is short, and has no effect but its result and its watch.
+    fn fits_run(&self, wanted: &Wanted<'_>, len: usize) -> bool {
+        // ClickHouse's parts may read what the server tells about itself.
+        let is_about_server =
+            self.speaks == SpokenDialect::Keeper && wanted.path.starts_with("/keeper/");
+        let is_long = wanted.content == Content::Descendants && len >= LONG_LIST;
+        self.op == OpCode::MultiRead && !is_about_server && !is_long
     }
 }
 
@@ -257,7 +250,8 @@ fn expected(content: Content, znode: Znode<'_>, tree: &Tree) -> usize {
         Content::Data => znode.data_len(),
         Content::Children(None) => expected_of_children(znode),
         Content::Children(Some(details)) => expected_of_details(znode, details, tree),
-        Content::Metadata | Content::Descendants => 0,
+        Content::Descendants => znode.descendant_count() * LIST_ENTRY,
+        Content::Metadata => 0,
     }
 }
 

@@ -6,12 +6,14 @@ use super::wanted::{Content, Wanted};
 use super::{
     AT_ONCE, Aids, Caller, Failure, SMALL_DATA, dialect, get_data, list_children, readable,
 };
+use crate::config::NodeConfig;
 use crate::connection::View;
 use crate::dialect::SpokenDialect;
 use crate::watches::Watches;
 use alloc::vec::Vec;
 use grevy_proto::multi::{MultiHeader, decode_read};
 use grevy_proto::{Encode as _, ErrorCode, OpCode, Reader};
+use grevy_tree::Tree;
 
 /// Length of a request from which on loading its znodes ahead shortens an estimate, in bytes.
 const MANY_PARTS: usize = 4096;
@@ -49,10 +51,18 @@ impl Results {
         let mut group = Vec::new();
         while goes_on(reader) {
             if *caller.speaks == SpokenDialect::Keeper {
-                match dialect::add_part(caller, aids, reader, self, view)? {
-                    true => continue,
-                    false => return Ok(()),
+                let mut ahead = *reader;
+                let next =
+                    || goes_on(&ahead).then(|| Wanted::next_part(&mut ahead, view.config))?;
+                let parts: Vec<_> = core::iter::from_fn(next).take(AT_ONCE).collect();
+                warm(view.tree, parts.iter().map(|it| (&*it.path, it.lists())));
+                // The end, or a malformed part, is not among the parts.
+                for _ in 0..parts.len().max(1) {
+                    if !dialect::add_part(caller, aids, reader, self, view)? {
+                        return Ok(());
+                    }
                 }
+                continue;
             }
             let mut is_last = false;
             while group.len() < AT_ONCE && !is_last && goes_on(reader) {
@@ -60,8 +70,11 @@ impl Results {
                 is_last = read.is_none();
                 group.extend(read);
             }
-            let paths = group.iter().map(|(_, read)| read.path.as_bytes());
-            view.tree.warm(paths);
+            let lists = |op: &OpCode| *op == OpCode::GetChildren;
+            warm(
+                view.tree,
+                group.iter().map(|(op, read)| (&*read.path, lists(op))),
+            );
             for (op, read) in group.drain(..) {
                 // A short request can name a long znode many times.
                 if self.work(caller) > view.config.output_limit {
@@ -76,6 +89,20 @@ impl Results {
         }
         Ok(())
     }
+}
+
+/// Brings the znodes at these paths into the processor's cache. Each path says whether its children are listed.
+fn warm<'p>(tree: &Tree, paths: impl Iterator<Item = (&'p str, bool)> + Clone) {
+    tree.warm(paths.clone().map(|(path, _)| path.as_bytes()));
+    let listed = paths.filter(|(_, lists)| *lists);
+    let parents: Vec<_> = listed.filter_map(|(path, _)| tree.get(path)).collect();
+    tree.warm_children(parents.into_iter());
+}
+
+/// Whether a part of the multiRead with this record lists znodes, which may be scattered in memory.
+pub fn has_lists(record: &[u8], config: &NodeConfig) -> bool {
+    let mut reader = Reader::new(record);
+    core::iter::from_fn(|| Wanted::next_part(&mut reader, config)).any(|part| part.lists())
 }
 
 /// Answers all parts. Takes the results of a draft, as far as these are still right.
@@ -97,6 +124,9 @@ pub(super) fn answer<W: Watches>(
         if results.work(caller) + made.work() <= view.config.output_limit {
             reader.take(parts.len())?;
             caller.looked_at += made.looked_at;
+            for (path, mode) in &made.watches {
+                aids.watch(caller, path, *mode, view);
+            }
             results.gaps.leave_out(made.bytes, caller.output);
         }
     }

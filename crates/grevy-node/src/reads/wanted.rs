@@ -13,7 +13,6 @@ use grevy_tree::Details;
 pub(super) struct Wanted<'r> {
     pub op: OpCode,
     pub path: Cow<'r, str>,
-    pub watch: bool,
     pub content: Content,
 }
 
@@ -33,16 +32,8 @@ impl<'r> Wanted<'r> {
             op,
             content: Content::Children(details_of(&request, config)),
             path: request.list.path,
-            watch: request.list.watch,
         };
-        let of_read = |content| {
-            move |Read { path, watch }| Self {
-                op,
-                path,
-                watch,
-                content,
-            }
-        };
+        let of_read = |content| move |Read { path, .. }| Self { op, path, content };
         let wanted = match op {
             OpCode::Exists => Read::decode(reader).map(of_read(Content::Metadata)),
             OpCode::GetData => Read::decode(reader).map(of_read(Content::Data)),
@@ -54,12 +45,16 @@ impl<'r> Wanted<'r> {
             OpCode::ListRecursive => Recursive::decode(reader).map(|it| Self {
                 op,
                 path: it.path,
-                watch: false,
                 content: Content::Descendants,
             }),
             _ => return None,
         };
         wanted.ok()
+    }
+
+    /// Whether the read goes through children.
+    pub fn lists(&self) -> bool {
+        matches!(self.content, Content::Children(_) | Content::Descendants)
     }
 
     /// Decodes the next part of a multiRead; `None` at the end, and at a malformed part.

@@ -1,5 +1,4 @@
 use super::*;
-use crate::change_counts::Witness;
 use crate::long_data::LongData;
 use crate::tree::{Tree, TreeConfig};
 use alloc::format;
@@ -11,7 +10,7 @@ use grevy_proto::{Acl, Encode as _, SessionId, Xid, Zxid};
 use proptest::prelude::*;
 
 /// Creates the znode if it is missing, and deletes it otherwise. Names that end with `~` are ephemeral.
-fn toggle(tree: &mut Tree, path: &str) {
+pub(crate) fn toggle(tree: &mut Tree, path: &str) {
     let txn = match tree.get(path) {
         Some(_) => Txn::Delete(DeleteTxn {
             path: path.into(),
@@ -46,7 +45,7 @@ fn toggle_all(tree: &mut Tree, numbers: Range<usize>) {
     numbers.for_each(|number| toggle(tree, &format!("/a/{number:04}")));
 }
 
-fn tree_with(numbers: Range<usize>) -> Tree {
+pub(crate) fn tree_with(numbers: Range<usize>) -> Tree {
     let mut tree = Tree::new(TreeConfig {
         hash_seed: 1,
         extended_types: false,
@@ -144,7 +143,7 @@ const EVERYTHING: Details = Details {
     data: Some(usize::MAX),
 };
 
-fn set(tree: &mut Tree, path: &str, len: usize) {
+pub(crate) fn set(tree: &mut Tree, path: &str, len: usize) {
     let set = SetDataTxn {
         path: path.into(),
         data: Some(vec![tree.last_zxid().0 as u8; len].into()),
@@ -292,51 +291,4 @@ fn a_stock_hands_each_listing_out_once_and_only_for_its_list() {
     assert!(stock.take(&parent, Some(EVERYTHING)).is_none());
     assert!(stock.take(&parent, None).is_some());
     assert!(stock.take(&parent, None).is_none());
-}
-
-#[test]
-fn a_witness_notices_the_changes_that_a_read_would_show() {
-    type Change = fn(&mut Tree);
-    let changes: [(Change, [bool; 5]); 7] = [
-        (|tree| set(tree, "/b", 1), [true; 5]),
-        (|tree| set(tree, "/a", 1), [false, false, true, false, true]),
-        (
-            |tree| set(tree, "/a/0001", 1),
-            [true, false, false, true, true],
-        ),
-        (
-            |tree| toggle(tree, "/a/0000/x"),
-            [true, false, true, true, false],
-        ),
-        (
-            |tree| toggle(tree, "/a/0001"),
-            [false, false, false, false, true],
-        ),
-        (
-            |tree| toggle(tree, "/a/new"),
-            [false, false, true, false, false],
-        ),
-        (|tree| *tree = tree_with(0..2), [false; 5]),
-    ];
-    let reads = [
-        ("/a", false),
-        ("/a", true),
-        ("/a/0001", false),
-        ("/a/new", false),
-        ("/no/parent", false),
-    ];
-    for (number, (change, expected)) in changes.into_iter().enumerate() {
-        let mut tree = tree_with(0..2);
-        let witnesses = reads.map(|(path, with_children)| {
-            let mut witness = Witness::of(&tree);
-            witness.add(&tree, path, with_children);
-            witness
-        });
-        change(&mut tree);
-        assert_eq!(
-            witnesses.map(|it| it.holds(&tree)),
-            expected,
-            "change {number}"
-        );
-    }
 }

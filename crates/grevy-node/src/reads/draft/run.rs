@@ -6,13 +6,14 @@ use crate::reads::multi::Results;
 use crate::reads::wanted::{Content, Wanted};
 use crate::reads::{Aids, Caller, LIST_ENTRY};
 use crate::watches::Watches;
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::Range;
 use grevy_proto::Reader;
-use grevy_tree::Witness;
 use grevy_tree::permission::Checker;
+use grevy_tree::{Reach, WatchMode, Witness};
 
-/// Parts that follow each other, and have no effect but their results.
+/// Short parts that follow each other.
 #[derive(Debug)]
 pub(in crate::reads) struct Run {
     /// Their place in the request's record.
@@ -26,6 +27,8 @@ pub(in crate::reads) struct Made {
     pub bytes: Vec<u8>,
     /// See [`Caller::looked_at`].
     pub looked_at: usize,
+    /// The watches that the parts set.
+    pub watches: Vec<(String, WatchMode)>,
     pub witness: Witness,
 }
 
@@ -51,8 +54,12 @@ impl Run {
         let mut reader = Reader::new(&request.record[self.parts.clone()]);
         let (mut witness, mut lookups, mut ahead) = (Witness::of(view.tree), 0, reader);
         while let Some(Wanted { path, content, .. }) = Wanted::next_part(&mut ahead, view.config) {
-            let with_children = matches!(content, Content::Children(Some(_)));
-            witness.add(view.tree, &path, with_children);
+            let reach = match content {
+                Content::Children(Some(_)) => Reach::Children,
+                Content::Descendants => Reach::Descendants,
+                Content::Children(None) | Content::Data | Content::Metadata => Reach::Znode,
+            };
+            witness.add(view.tree, &path, reach);
             lookups += LOOKUP;
         }
         let (mut bytes, mut speaks) = (Vec::new(), request.speaks);
@@ -65,8 +72,12 @@ impl Run {
             speaks: &mut speaks,
             looked_at: 0,
         };
-        let (mut results, drafted) = (Results::begin(&caller), None);
-        let mut aids = Aids { checker, drafted };
+        let mut results = Results::begin(&caller);
+        let mut aids = Aids {
+            checker,
+            drafted: None,
+            watches: Some(Vec::new()),
+        };
         let added = results.add_parts(&mut caller, &mut aids, &mut reader, Some(0), view);
         added.ok()?;
         let looked_at = caller.looked_at;
@@ -77,6 +88,7 @@ impl Run {
         let made = self.made.insert(Made {
             bytes,
             looked_at,
+            watches: aids.watches.unwrap_or_default(),
             witness,
         });
         Some(made.work() + lookups)

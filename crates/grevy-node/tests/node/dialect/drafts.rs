@@ -124,20 +124,25 @@ fn drafting_stops_at_the_limit_also_if_values_grow_between_rounds() {
 
 #[test]
 fn parts_of_a_drafted_answer_set_their_watches_only_with_the_answer() {
-    let (mut world, client) = world_with(32 << 20, true);
-    let (writer, _) = world.connect();
-    create(&mut world, &["/a", "/b"]);
-    let (path, watch) = ("/b".into(), true);
-    let request = gets("/a", 3).and(OpCode::GetData, &Read { path, watch });
-    let op = OpCode::MultiRead;
-    let mut draft = world.begin_draft(client, op, &request, FORCED).unwrap();
-    while world.draft_slice(&mut draft) {}
-    change(&mut world, writer, (3, "/b"));
-    assert!(world.frames(client).is_empty());
-    world.lend_draft(client, draft);
-    assert_eq!(outcome(&mut world, client, op, &request), ErrorCode::Ok);
-    change(&mut world, writer, (3, "/b"));
-    assert_eq!(world.frames(client).len(), 1);
+    for (is_outdated, is_asked) in [(false, true), (true, true), (false, false)] {
+        let (mut world, client) = world_with(32 << 20, true);
+        let (writer, _) = world.connect();
+        create(&mut world, &["/a", "/b"]);
+        let (path, watch) = ("/b".into(), true);
+        let request = gets("/a", 3).and(OpCode::GetData, &Read { path, watch });
+        let op = OpCode::MultiRead;
+        let mut draft = world.begin_draft(client, op, &request, FORCED).unwrap();
+        while world.draft_slice(&mut draft) {}
+        if is_outdated {
+            change(&mut world, writer, (3, "/b"));
+        }
+        world.lend_draft(client, draft);
+        if is_asked {
+            assert_eq!(outcome(&mut world, client, op, &request), ErrorCode::Ok);
+        }
+        change(&mut world, writer, (3, "/b"));
+        assert_eq!(world.frames(client).len(), usize::from(is_asked));
+    }
 }
 
 #[test]
@@ -170,11 +175,9 @@ fn parts_that_the_dialect_lacks_are_not_drafted() {
 }
 
 #[test]
-fn parts_with_watches_are_passed_over_in_slices() {
+fn parts_about_the_server_are_passed_over_in_slices() {
     let (world, client) = world_with(32 << 20, true);
-    let (path, watch) = ("/".into(), true);
-    let read = Read { path, watch };
-    let request = (0..30_720).fold(Parts::default(), |it, _| it.and(OpCode::Exists, &read));
+    let request = gets(API_VERSION, 30_720);
     assert_eq!(world.draft(client, OpCode::MultiRead, &request), 30 + 1);
 }
 

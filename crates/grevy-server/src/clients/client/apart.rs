@@ -7,7 +7,7 @@ use super::serve::{State, give_way};
 use super::{Client, Sent, Serve};
 use crate::clients::word::Word;
 use grevy_node::dialect::SpokenDialect;
-use grevy_node::{CloseReason, Connection, Time, View, effort};
+use grevy_node::{CloseReason, Connection, Time, View, effort, reads};
 use grevy_proto::dialect::alone;
 use grevy_proto::request::RequestHeader;
 use grevy_proto::{Decode as _, OpCode, Reader, SessionId};
@@ -55,7 +55,12 @@ pub(super) fn takes_long<W>(
             let session = conn.session().unwrap_or(SessionId::NONE);
             effort::ephemerals_of(session, view.tree) >= MANY_ZNODES
         }
-        OpCode::MultiRead => names_many() || answer() >= LONG_ANSWER,
+        OpCode::MultiRead if names_many() => true,
+        OpCode::MultiRead => match answer() {
+            ..LONG_LIST => false,
+            LONG_ANSWER.. => true,
+            _ => reads::has_lists(record(frame), view.config),
+        },
         OpCode::GetChildren
         | OpCode::GetChildren2
         | OpCode::FilteredList
@@ -382,6 +387,20 @@ mod tests {
             encode_multi(&reads, &mut record);
             let is_long = is_long(OpCode::MultiRead, &record, &tree);
             assert_eq!(is_long, expected, "{count} reads");
+        }
+    }
+
+    #[test]
+    fn many_short_lists_take_long_like_one_long_list() {
+        let paths: Vec<_> = (0..1000).map(|number| format!("/{number}")).collect();
+        let znodes: Vec<_> = paths.iter().map(|path| (&**path, &[][..])).collect();
+        let tree = tree_of(&znodes);
+        for (count, expected) in [(12, false), (13, true)] {
+            let (path, watch) = ("/".into(), false);
+            let list = MultiOp::Read(OpCode::GetChildren, Read { path, watch });
+            let mut record = Vec::new();
+            encode_multi(&vec![list; count], &mut record);
+            assert_eq!(is_long(OpCode::MultiRead, &record, &tree), expected);
         }
     }
 
