@@ -120,6 +120,9 @@ impl Parts {
             given.peers,
             given.audit,
         ));
+        if config.peer_security.tls.is_some() || config.peer_security.logins.is_some() {
+            driver.ensemble.expect_refusals();
+        }
         let storage = storage::shared::Shared {
             config: config.clone(),
             clock,

@@ -64,6 +64,11 @@ impl EnsembleWatch {
         self
     }
 
+    /// Lets the lines about missing servers say that these may refuse this server's certificate or password.
+    pub(crate) fn expect_refusals(&self) {
+        self.0.lock().roles.may_be_refused = true;
+    }
+
     /// Notes an output of the node before it is carried out. Returns whether the log has a line
     /// about it already. The driver notes entries and ACKs in bulk instead, with
     /// [`EnsembleWatch::appended`] and [`EnsembleWatch::acknowledged`].

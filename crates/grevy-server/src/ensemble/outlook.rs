@@ -32,13 +32,13 @@ pub fn outlook(peer: &Peer) -> String {
 }
 
 /// Returns the reason and some advice, for a log line that already says that there is no leader.
-pub fn without_leader(peer: &Peer) -> String {
+pub fn without_leader(peer: &Peer, may_be_refused: bool) -> String {
     let why = state_and_why(peer).1;
-    format!("{why}{}", step(peer))
+    format!("{why}{}", step(peer, may_be_refused))
 }
 
 /// Advice for a server that fails to find a leader.
-fn step(peer: &Peer) -> &'static str {
+fn step(peer: &Peer, may_be_refused: bool) -> &'static str {
     if peer.is_rewriting() || peer.phase() != Phase::Election || !peer.members().is_quorum(|_| true)
     {
         return "";
@@ -49,7 +49,13 @@ fn step(peer: &Peer) -> &'static str {
         reports.any(|voter| voter.server == server && voter.connected == Some(false))
     };
     if !peer.members().is_quorum(|server| !is_away(server)) {
-        ". Start them, or correct their server.N lines here if they have moved"
+        match may_be_refused {
+            true => {
+                ". Start them, or correct their server.N lines here if they have moved. \
+                 If they run, their logs say whether they refuse this server's certificate or password"
+            }
+            false => ". Start them, or correct their server.N lines here if they have moved",
+        }
     } else if peer.waits_for().is_empty() && peer.abstains() && peer.parted().is_empty() {
         ". This server may have lost data, and does not vote until a leader has sent it all data. \
          If it is new, create an empty file named initialize in its dataDir and start it again"

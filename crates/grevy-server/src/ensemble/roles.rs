@@ -36,6 +36,8 @@ pub(super) struct Roles {
     reminder: Time,
     pub learners: Learners,
     pub pauses: OwnPauses,
+    /// Whether servers check each other's certificates or passwords.
+    pub may_be_refused: bool,
 }
 
 /// Pauses of this process, which make other servers seem silent.
@@ -88,6 +90,7 @@ impl Roles {
             reminder: now + FIRST_REMINDER,
             learners: Learners::default(),
             pauses: OwnPauses::default(),
+            may_be_refused: false,
         }
     }
 
@@ -223,8 +226,8 @@ impl Roles {
         }
         let without = now - since;
         self.reminder = now + without.clamp(FIRST_REMINDER, LONGEST_SILENCE);
-        let (seconds, why) = (without.as_secs(), without_leader(node.peer()));
-        let mut text = format!("{seconds} s without a leader: {why}");
+        let why = without_leader(node.peer(), self.may_be_refused);
+        let mut text = format!("{} s without a leader: {why}", without.as_secs());
         self.pauses.admit(&mut text, now);
         Some(Line::warn(text))
     }

@@ -389,6 +389,19 @@ fn a_reminder_says_once_that_there_is_no_leader() {
 }
 
 #[test]
+fn a_reminder_says_that_missing_servers_may_refuse_a_certificate() {
+    let mut member = Member::new();
+    member.roles.may_be_refused = true;
+    member.connected(1, false);
+    member.connected(2, false);
+    member.pass(Duration::from_secs(6));
+    let line = member.roles.remind(&member.node, member.now.time).unwrap();
+    let advice =
+        "If they run, their logs say whether they refuse this server's certificate or password";
+    assert!(line.text.ends_with(advice), "{}", line.text);
+}
+
+#[test]
 fn a_reminder_tells_of_the_servers_own_pause() {
     let mut member = Member::new();
     member.connected(1, false);
