@@ -141,6 +141,7 @@ pub enum Reach {
 pub struct Witness {
     tree: Arc<()>,
     counts: Vec<(Subject, u32)>,
+    looked_at: usize,
     /// Whether a subtree was too large to vouch for.
     is_void: bool,
 }
@@ -151,17 +152,20 @@ impl Witness {
         Self {
             tree: tree.arena.changes.identity.clone(),
             counts: Vec::new(),
+            looked_at: 0,
             is_void: false,
         }
     }
 
     /// Adds what a read of this reach shows at a path, or the absence of a znode there.
     pub fn add(&mut self, tree: &Tree, path: &str, reach: Reach) {
+        self.looked_at += 1;
         let mut add = |subject| self.counts.push((subject, tree.arena.changes.of(subject)));
         match (tree.get(path), reach) {
             (Some(znode), Reach::Znode) => add(Subject::Znode(znode.number())),
             (Some(znode), Reach::Children) => add(Subject::Family(znode.number())),
             (Some(znode), Reach::Descendants) if znode.descendant_count() <= SUBTREE => {
+                self.looked_at += znode.descendant_count();
                 let has_family =
                     |id: &u32| *id == znode.number() || !tree.arena.node(*id).children().is_empty();
                 let parents = tree
@@ -177,6 +181,11 @@ impl Witness {
                 add(parent.map_or(Subject::Creations, |it| Subject::Znode(it.number())));
             }
         }
+    }
+
+    /// Number of znodes that were looked at for all paths. The witness has at most one count for each.
+    pub fn looked_at(&self) -> usize {
+        self.looked_at
     }
 
     /// Whether nothing has changed at the paths. May say no although nothing has.

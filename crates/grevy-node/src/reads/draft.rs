@@ -115,7 +115,7 @@ impl AnswerDraft {
                     false => return self.end_round(),
                 }
             }
-            // A longer answer is refused.
+            // A longer answer is mostly refused, and no draft may take more memory or time.
             if self.before > view.config.output_limit {
                 return false;
             }
@@ -125,7 +125,7 @@ impl AnswerDraft {
                         return false;
                     };
                     self.copied += work;
-                    run.made.as_ref().map_or(0, |made| made.work())
+                    run.made.as_ref().map_or(0, |made| made.weight())
                 }
                 Section::List(listing, path) => {
                     let (parent, before) = (view.tree.get(path), listing.copied());

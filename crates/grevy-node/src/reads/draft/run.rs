@@ -37,6 +37,11 @@ impl Made {
     pub fn work(&self) -> usize {
         self.bytes.len() + self.looked_at * LIST_ENTRY
     }
+
+    /// The share of these results in the limit for a draft, in bytes. The witness for a short result may be long.
+    pub fn weight(&self) -> usize {
+        self.work().max(self.witness.looked_at() * LIST_ENTRY)
+    }
 }
 
 impl Run {
@@ -91,6 +96,6 @@ impl Run {
             watches: aids.watches.unwrap_or_default(),
             witness,
         });
-        Some(made.work() + lookups)
+        Some(made.weight() + lookups)
     }
 }

@@ -200,3 +200,18 @@ fn a_long_list_with_an_unreadable_last_child_refuses_only_its_own_part() {
     let codes = [(); 2].map(|()| MultiHeader::decode(&mut reader).unwrap().err);
     assert_eq!(codes, [ErrorCode::NoAuth.wire(), 0]);
 }
+
+#[test]
+fn drafting_stops_at_the_limit_also_if_recursive_lists_tell_nothing() {
+    let (mut world, client) = world_with(1 << 20, true);
+    create(&mut world, &["/a"]);
+    (0..900).for_each(|number| create(&mut world, &[&format!("/a/{number}")]));
+    let (path, limit) = ("/a".into(), 0);
+    let list = Recursive { path, limit };
+    let and = |parts: Parts, _| parts.and(OpCode::ListRecursive, &list);
+    let (op, request) = (OpCode::MultiRead, (0..10_000).fold(Parts::default(), and));
+    // A run of six parts fills a slice, because their witness looks at each child.
+    let slices = world.draft(client, op, &request);
+    assert!((4..=6).contains(&slices), "{slices} slices");
+    assert_eq!(outcome(&mut world, client, op, &request), ErrorCode::Ok);
+}
