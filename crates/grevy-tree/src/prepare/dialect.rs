@@ -8,7 +8,6 @@ use super::pending::View;
 use super::{Preparer, validate};
 use crate::ephemeral_type::EphemeralType;
 use crate::tree::TreeConfig;
-use crate::warm::AT_ONCE;
 use alloc::borrow::Cow;
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -170,24 +169,6 @@ impl Preparer<'_> {
         Ok(())
     }
 
-    /// Moves the paths of a few children from the last `families` to `group`, and brings their znodes into the processor's cache.
-    fn load_group<'t>(
-        &self,
-        families: &mut Vec<(String, impl Iterator<Item = &'t str>)>,
-        group: &mut Vec<String>,
-    ) {
-        while group.len() < AT_ONCE
-            && let Some((parent, names)) = families.last_mut()
-        {
-            match names.next() {
-                Some(name) => group.push([parent, "/", name].concat()),
-                None => drop(families.pop()),
-            }
-        }
-        let paths = group.iter().map(|path| path.as_bytes());
-        self.pending.warm(self.tree, paths);
-    }
-
     /// Returns the paths of a znode and of everything below it, as they will be once everything
     /// proposed so far is applied.
     fn subtree(&mut self, top: &str, limit: usize) -> Result<Vec<String>, ErrorCode> {
@@ -200,13 +181,20 @@ impl Preparer<'_> {
         let mut paths = Vec::new();
         // Parents with the children that follow. Each child is looked at by itself: a refusal must not
         // take longer because there are a million.
-        let (mut families, mut group) = (Vec::new(), Vec::new());
+        let mut families: Vec<(String, _)> = Vec::new();
         loop {
-            if group.is_empty() {
-                self.load_group(&mut families, &mut group);
-            }
-            let Some(path) = group.pop().or_else(|| next.pop()) else {
-                return Ok(paths);
+            let path = match families.last_mut() {
+                Some((parent, names)) => match Iterator::next(names) {
+                    Some(name) => [parent, "/", name].concat(),
+                    None => {
+                        families.pop();
+                        continue;
+                    }
+                },
+                None => match next.pop() {
+                    Some(path) => path,
+                    None => return Ok(paths),
+                },
             };
             let Some(znode) = self.look(self.at(&path)) else {
                 // Its children are to be deleted as well.
