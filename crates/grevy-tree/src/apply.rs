@@ -14,6 +14,8 @@ use crate::ephemeral_type::{CONTAINER_OWNER, EphemeralType, ttl_owner};
 use crate::quota::QUOTA;
 use crate::tree::Tree;
 use crate::znode::Znode;
+use alloc::borrow::Cow;
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 use grevy_proto::path::split_last;
@@ -61,6 +63,8 @@ pub struct Progress {
     deleted: usize,
     /// Whether one of them was not there.
     lacked_one: bool,
+    /// The ids of the session's znodes, while the listed ones are deleted.
+    set_aside: Option<BTreeSet<u32>>,
     /// The [number](Znode::number) from which on the session's other znodes are yet to be deleted.
     next_other: u32,
     sets_acl: bool,
@@ -129,25 +133,7 @@ impl Tree {
             }
             Txn::CloseSession(paths) => {
                 let listed = paths.as_deref().unwrap_or_default();
-                let rest = &listed[progress.deleted..];
-                let slice = &rest[..rest.len().min(most)];
-                self.warm(slice.iter().map(|path| path.as_bytes()));
-                self.warm_families(slice.iter().map(|path| &**path));
-                for path in slice {
-                    // Ignore paths that no longer exist.
-                    progress.lacked_one |= self.delete(path, header.zxid, changes).is_err();
-                    progress.deleted += 1;
-                    if is_full() {
-                        break;
-                    }
-                }
-                let most = most - slice.len();
-                let is_whole = progress.deleted == listed.len()
-                    && self.delete_others(header, progress, most, is_full, changes);
-                is_whole.then(|| {
-                    self.sessions.remove(header.session);
-                    Applied::Done
-                })
+                self.close_session(header, listed, progress, most, is_full, changes)
             }
             _ => Some(match self.operation(header, txn, changes) {
                 Ok(Some(stat)) => Applied::Stat(stat),
@@ -424,6 +410,47 @@ impl Tree {
         self.replace_acl(id, &set.acl);
         self.update_stat(id, path, |stat| stat.aversion = set.version);
         Ok(Znode::new(self, id).stat())
+    }
+
+    /// Deletes up to `most` further znodes for the end of a session: first the `listed` ones, and then all others that it owns.
+    fn close_session(
+        &mut self,
+        header: &TxnHeader,
+        listed: &[Cow<'_, str>],
+        progress: &mut Progress,
+        most: usize,
+        is_full: &dyn Fn() -> bool,
+        changes: Changes<'_>,
+    ) -> Option<Applied> {
+        let (session, rest) = (header.session, &listed[progress.deleted..]);
+        // The ids of unlisted znodes are put back in one step, so there must not be many.
+        if progress.deleted == 0 && self.ephemerals_count_of(session) < 2 * listed.len() {
+            let ids = || self.ephemerals.set_aside(session);
+            progress.set_aside.get_or_insert_with(ids);
+        }
+        let slice = &rest[..rest.len().min(most)];
+        self.warm(slice.iter().map(|path| path.as_bytes()));
+        self.warm_families(slice.iter().map(|path| &**path));
+        for path in slice {
+            // Ignore paths that no longer exist.
+            progress.lacked_one |= self.delete(path, header.zxid, changes).is_err();
+            progress.deleted += 1;
+            if is_full() {
+                break;
+            }
+        }
+        if progress.deleted < listed.len() {
+            return None;
+        }
+        if let Some(ids) = progress.set_aside.take() {
+            let exists = |id| self.arena.contains(id);
+            self.ephemerals.put_back(session, ids, exists);
+        }
+        let is_whole = self.delete_others(header, progress, most - slice.len(), is_full, changes);
+        is_whole.then(|| {
+            self.sessions.remove(session);
+            Applied::Done
+        })
     }
 
     /// Deletes up to `most` further znodes that an ended session owns here. Its transaction does not

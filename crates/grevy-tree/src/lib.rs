@@ -10,6 +10,7 @@ mod charset;
 mod children;
 mod descent;
 mod digest;
+mod ephemerals;
 mod index;
 mod listing;
 mod long_data;

@@ -5,15 +5,15 @@ use crate::arena::{Arena, NO_PARENT, ROOT};
 use crate::charset::Foreign;
 use crate::digest::{self, metadata_change, node_digest};
 use crate::ephemeral_type::EphemeralType;
+use crate::ephemerals::{Ephemerals, Sizes};
 use crate::hindsight::Hindsight;
 use crate::index::{Index, PathHasher};
 use crate::quota::{QUOTA, Quotas, Uncounted};
 use crate::sessions::Sessions;
 use crate::snapshot::Progress;
-use crate::watch::long;
 use crate::znode::Znode;
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use core::cell::Cell;
 use grevy_proto::{Acl, SessionId, StatPersisted, Zxid};
@@ -51,10 +51,7 @@ pub struct Tree {
     pub(crate) index: Index,
     pub(crate) acls: AclTable,
     pub(crate) sessions: Sessions,
-    ephemerals: BTreeMap<SessionId, Ephemerals>,
-    /// The number of all ephemeral znodes, and the length of their paths. Monitors ask for these often.
-    ephemerals_count: usize,
-    all_ephemeral_paths_len: usize,
+    pub(crate) ephemerals: Ephemerals,
     containers: BTreeSet<u32>,
     ttl_znodes: BTreeSet<u32>,
     pub(crate) quotas: Quotas,
@@ -74,18 +71,6 @@ pub struct Tree {
 
 /// Most names in a path that is not deep. Each name adds to the time of a deletion.
 pub(crate) const USUAL_DEPTH: usize = 32;
-
-/// The ephemeral znodes of one session.
-#[derive(Default)]
-struct Ephemerals {
-    ids: BTreeSet<u32>,
-    /// The [`size`] of their paths.
-    paths_len: usize,
-    /// The [`size`] of the paths that are [`long`].
-    long_paths_len: usize,
-    /// The names in their paths beyond the [usual depth](USUAL_DEPTH).
-    deep_levels: usize,
-}
 
 impl Tree {
     /// Creates the tree of an empty server, with its built-in znodes.
@@ -129,9 +114,7 @@ impl Tree {
             index: Index::default(),
             acls: AclTable::new(config.hash_seed),
             sessions: Sessions::default(),
-            ephemerals: BTreeMap::new(),
-            ephemerals_count: 0,
-            all_ephemeral_paths_len: 0,
+            ephemerals: Ephemerals::default(),
             containers: BTreeSet::new(),
             ttl_znodes: BTreeSet::new(),
             quotas: Quotas::default(),
@@ -184,12 +167,12 @@ impl Tree {
 
     /// The number of ephemeral znodes.
     pub fn ephemerals_count(&self) -> usize {
-        self.ephemerals_count
+        self.ephemerals.total().count
     }
 
     /// The total length of the paths of all ephemeral znodes, in UTF-16 units.
     pub fn all_ephemeral_paths_len(&self) -> usize {
-        self.all_ephemeral_paths_len
+        self.ephemerals.total().paths_len
     }
 
     /// The total length of all paths (in UTF-16 units) and data. The root counts twice: as empty
@@ -212,25 +195,22 @@ impl Tree {
 
     /// Counts the ephemeral znodes of a session.
     pub fn ephemerals_count_of(&self, session: SessionId) -> usize {
-        self.ephemerals.get(&session).map_or(0, |own| own.ids.len())
+        self.ephemerals.sizes(session).count
     }
 
     /// The total length of the paths of a session's ephemeral znodes, in UTF-16 units.
     pub fn ephemeral_paths_len(&self, session: SessionId) -> usize {
-        self.ephemerals.get(&session).map_or(0, |own| own.paths_len)
+        self.ephemerals.sizes(session).paths_len
     }
 
-    /// Like [`Tree::ephemeral_paths_len`], but only of the paths that are [`long`].
+    /// Like [`Tree::ephemeral_paths_len`], but only of the paths that are [long](crate::watch::LONG_PATH).
     pub(crate) fn long_ephemeral_paths_len(&self, session: SessionId) -> usize {
-        let own = self.ephemerals.get(&session);
-        own.map_or(0, |own| own.long_paths_len)
+        self.ephemerals.sizes(session).long_paths_len
     }
 
     /// Counts the names beyond the first 32 in each path of a session's ephemeral znodes.
     pub fn deep_ephemeral_levels(&self, session: SessionId) -> usize {
-        self.ephemerals
-            .get(&session)
-            .map_or(0, |own| own.deep_levels)
+        self.ephemerals.sizes(session).deep_levels
     }
 
     /// The most bytes of data that a znode has had since the tree was made; no znode has more.
@@ -287,9 +267,8 @@ impl Tree {
         session: SessionId,
         from: u32,
     ) -> impl Iterator<Item = Znode<'_>> {
-        let own = self.ephemerals.get(&session);
-        let ids = own.into_iter().flat_map(move |own| own.ids.range(from..));
-        self.warming(ids.copied()).map(|id| Znode::new(self, id))
+        let ids = self.ephemerals.ids(session, from);
+        self.warming(ids).map(|id| Znode::new(self, id))
     }
 
     /// All ephemeral znodes with their sessions, from this session and [number](Znode::number) on.
@@ -297,17 +276,16 @@ impl Tree {
         &self,
         (first, from): (SessionId, u32),
     ) -> impl Iterator<Item = (SessionId, Znode<'_>)> {
-        let sessions = self.ephemerals.range(first..);
-        sessions.flat_map(move |(&session, own)| {
+        self.ephemerals.owners(first).flat_map(move |session| {
             let from = if session == first { from } else { 0 };
-            let ids = own.ids.range(from..);
-            ids.map(move |&id| (session, Znode::new(self, id)))
+            let ids = self.ephemerals.ids(session, from);
+            ids.map(move |id| (session, Znode::new(self, id)))
         })
     }
 
     /// The sessions that own ephemeral znodes, in ascending order.
     pub fn ephemeral_owners(&self) -> impl Iterator<Item = SessionId> + '_ {
-        self.ephemerals.keys().copied()
+        self.ephemerals.owners(SessionId(i64::MIN))
     }
 
     /// The container znodes from this [number](Znode::number) on. The numbers depend only on the
@@ -471,19 +449,14 @@ impl Tree {
         let path_len = size as usize - self.arena.node(id).data_len();
         self.longest_path = self.longest_path.max(path_len);
         match self.ephemeral_type(stat.ephemeral_owner) {
-            EphemeralType::Persistent => false,
+            EphemeralType::Persistent => {}
             EphemeralType::Ephemeral(session) => {
-                let own = self.ephemerals.entry(session).or_default();
-                self.ephemerals_count += 1;
-                self.all_ephemeral_paths_len += path_len;
-                own.paths_len += path_len;
-                own.long_paths_len += long(path_len);
-                own.deep_levels += self.arena.levels_beyond(USUAL_DEPTH, id);
-                own.ids.insert(id)
+                let sizes = Sizes::of_one(path_len, self.arena.levels_beyond(USUAL_DEPTH, id));
+                self.ephemerals.add(session, id, sizes);
             }
-            EphemeralType::Container => self.containers.insert(id),
-            EphemeralType::Ttl(_) => self.ttl_znodes.insert(id),
-        };
+            EphemeralType::Container => _ = self.containers.insert(id),
+            EphemeralType::Ttl(_) => _ = self.ttl_znodes.insert(id),
+        }
         self.data_size += size;
         self.arena.replace_digest(id, digest);
         self.digest = self.digest.wrapping_add(digest.into());
@@ -515,19 +488,9 @@ impl Tree {
         match self.ephemeral_type(owner) {
             EphemeralType::Persistent => {}
             EphemeralType::Ephemeral(session) => {
-                if let Some(own) = self.ephemerals.get_mut(&session) {
-                    self.ephemerals_count -= usize::from(own.ids.remove(&id));
-                    let path_len = size(path, None) as usize;
-                    self.all_ephemeral_paths_len =
-                        self.all_ephemeral_paths_len.saturating_sub(path_len);
-                    own.paths_len = own.paths_len.saturating_sub(path_len);
-                    own.long_paths_len = own.long_paths_len.saturating_sub(long(path_len));
-                    let levels = self.arena.levels_beyond(USUAL_DEPTH, id);
-                    own.deep_levels = own.deep_levels.saturating_sub(levels);
-                    if own.ids.is_empty() {
-                        self.ephemerals.remove(&session);
-                    }
-                }
+                let path_len = size(path, None) as usize;
+                let sizes = Sizes::of_one(path_len, self.arena.levels_beyond(USUAL_DEPTH, id));
+                self.ephemerals.remove(session, id, sizes);
             }
             EphemeralType::Container => {
                 self.containers.remove(&id);
@@ -631,6 +594,7 @@ pub(crate) fn size(path: &str, data: Option<&[u8]>) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use alloc::collections::BTreeMap;
     use alloc::vec::Vec;
 
     fn config() -> TreeConfig {

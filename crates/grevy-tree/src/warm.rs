@@ -65,7 +65,6 @@ impl Tree {
             let (arena, mut room) = (&self.arena, [0; AT_ONCE]);
             let parents = self.guess_ids(&mut room, hashes.iter().copied());
             self.warm_ids(parents);
-            parents.iter().for_each(|id| arena.touch_extra(*id));
             // The last child takes the place of a removed one.
             let lasts = (parents.iter()).filter_map(|id| arena.node(*id).children().last());
             lasts.clone().for_each(prefetch);
@@ -99,7 +98,10 @@ impl Tree {
     fn warm_ids(&self, ids: &[u32]) {
         let arena = &self.arena;
         ids.iter().for_each(|id| arena.touch(*id));
-        ids.iter().for_each(|id| arena.touch_bytes(*id));
+        for &id in ids {
+            arena.touch_bytes(id);
+            arena.touch_extra(id);
+        }
         let mut level = [0; AT_ONCE];
         let mut len = fill(&mut level, ids.iter().copied()).len();
         for _ in 0..LEVELS {

@@ -248,4 +248,10 @@ impl PathMaker {
         }
         &self.path
     }
+
+    /// Returns that path as text.
+    pub(crate) fn text_of(&mut self, znode: &Znode<'_>) -> &str {
+        // Names were cut from strings, so they are always well-formed.
+        str::from_utf8(self.path_of(znode)).unwrap_or_default()
+    }
 }

@@ -555,6 +555,21 @@ fn all_znodes_of_a_closed_session_are_deleted_in_slices() {
 }
 
 #[test]
+fn a_closed_session_keeps_no_znode_if_its_list_names_others_instead() {
+    let mut tree = tree();
+    apply_all(&mut tree, &["/a", "/b"].map(|it| create(it, EPHEMERAL)));
+    apply(&mut tree, 3, 6, &create("/other", EPHEMERAL));
+    let txn = Txn::CloseSession(Some(vec!["/other".into(), "/b".into(), "/none".into()]));
+    apply(&mut tree, 4, 5, &txn);
+    assert_eq!(tree.get("/").unwrap().child_count(), 1);
+    assert_eq!(tree.ephemeral_owners().count(), 0);
+    assert_eq!(
+        (tree.ephemerals_count(), tree.all_ephemeral_paths_len()),
+        (0, 0)
+    );
+}
+
+#[test]
 fn a_full_slice_ends_after_each_part_unless_an_access_control_list_changes() {
     let paths = ["/a", "/b", "/c"];
     let deletes = paths.map(delete).to_vec();

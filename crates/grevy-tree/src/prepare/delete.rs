@@ -1,8 +1,11 @@
 //! Prepares delete and deleteContainer, and removes znodes for all operations.
 
+use super::doomed::{Doomed, Entry};
+use super::pending::Hashed;
 use super::{Preparer, next_version, parent_of};
 use crate::ephemeral_type::EphemeralType;
-use crate::warm::{AT_ONCE, parents_of};
+use crate::warm::AT_ONCE;
+use alloc::vec::Vec;
 use grevy_proto::acl::perms;
 use grevy_proto::path::above;
 use grevy_proto::request::{Delete, PathOnly};
@@ -68,35 +71,45 @@ impl Preparer<'_> {
     /// Records that the znode is deleted, and updates its parent.
     pub(super) fn remove(&mut self, path: &str) {
         self.count_children(above(path), -1, None);
-        self.remove_alone(path);
+        let at = self.at(path);
+        if let Some(znode) = self.look(at) {
+            self.remove_alone(at, znode.digest(), znode.data_len());
+        }
     }
 
-    /// Like [`Preparer::remove`] for each of many paths. Children must come before their parents.
-    pub(super) fn remove_all(&mut self, paths: &[impl AsRef<str>]) {
-        self.expect_znodes(paths.len());
-        for some in paths.chunks(AT_ONCE) {
-            let bytes = some.iter().map(|path| path.as_ref().as_bytes());
-            self.pending.warm(self.tree, bytes);
-            self.pending
-                .warm(self.tree, parents_of(some.iter().map(AsRef::as_ref)));
-            for siblings in some.chunk_by(|a, b| above(a.as_ref()) == above(b.as_ref())) {
-                let parent = above(siblings[0].as_ref());
+    /// Like [`Preparer::remove`] for each of many znodes without children. Takes less time if siblings follow each other.
+    pub(super) fn remove_leaves(&mut self, leaves: &Doomed) {
+        let parent = |znode: &Entry| above(leaves.path(znode));
+        let families = leaves.znodes().chunk_by(|a, b| parent(a) == parent(b));
+        let families: Vec<_> = families.map(|it| (parent(&it[0]), it)).collect();
+        self.expect_znodes(leaves.znodes().len() + families.len());
+        for some in families.chunks(AT_ONCE) {
+            let parents = some.iter().map(|(parent, _)| parent.as_bytes());
+            self.pending.warm(self.tree, parents);
+            for (parent, siblings) in some {
                 self.count_children(parent, -siblings.len().cast_signed(), None);
-                for path in siblings {
-                    self.remove_alone(path.as_ref());
-                }
+                self.remove_each(leaves, siblings);
             }
         }
     }
 
-    /// Records that a znode is deleted, and leaves its parent as it is.
-    fn remove_alone(&mut self, path: &str) {
-        let at = self.at(path);
-        if let Some(znode) = self.look(at) {
-            let (digest, bytes) = (znode.digest(), znode.data_len());
-            self.write(at, digest, None);
-            self.add_usage(path, -(bytes as i64), -1);
+    /// Records that the znode at `top` is deleted with its descendants. `subtree` has all of them.
+    pub(super) fn remove_subtree(&mut self, top: &str, subtree: &Doomed) {
+        self.expect_znodes(subtree.znodes().len());
+        self.count_children(above(top), -1, None);
+        self.remove_each(subtree, subtree.znodes());
+    }
+
+    fn remove_each(&mut self, list: &Doomed, znodes: &[Entry]) {
+        for znode in znodes {
+            self.remove_alone(self.at(list.path(znode)), znode.digest, znode.data_len);
         }
+    }
+
+    /// Records that a znode is deleted, and leaves its parent as it is.
+    fn remove_alone(&mut self, at: Hashed<'_>, digest: u32, data_len: usize) {
+        self.write(at, digest, None);
+        self.add_usage(at.path(), -(data_len as i64), -1);
     }
 }
 

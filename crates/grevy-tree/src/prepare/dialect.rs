@@ -2,12 +2,14 @@
 //! servers understand, too. Source: `KeeperStorageImpl.cpp` of ClickHouse.
 
 use super::delete::deletable;
+use super::doomed::Doomed;
 use super::draft::UNKNOWN;
 use super::multi::check_shape;
 use super::pending::View;
 use super::{Preparer, validate};
 use crate::ephemeral_type::EphemeralType;
 use crate::tree::TreeConfig;
+use crate::znode::Znode;
 use alloc::borrow::Cow;
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -155,64 +157,71 @@ impl Preparer<'_> {
             txns.push(self.nothing_at_any(request.path.clone())?);
             return Ok(());
         }
-        let mut paths = self.subtree(top, request.limit())?;
+        let mut subtree = self.subtree(top, request.limit())?;
+        subtree.sort();
+        self.remove_subtree(top, &subtree);
         // Children come before their parents, because their paths are greater.
-        paths.sort_unstable();
-        paths.reverse();
-        self.remove_all(&paths);
-        txns.extend(paths.into_iter().map(|path| {
+        txns.extend(subtree.paths().rev().map(|path| {
             Txn::Delete(DeleteTxn {
-                path: Cow::Owned(path),
+                path: Cow::Owned(path.into()),
                 container: false,
             })
         }));
         Ok(())
     }
 
-    /// Returns the paths of a znode and of everything below it, as they will be once everything
+    /// Returns a znode and everything below it, as they will be once everything
     /// proposed so far is applied.
-    fn subtree(&mut self, top: &str, limit: usize) -> Result<Vec<String>, ErrorCode> {
+    fn subtree(&mut self, top: &str, limit: usize) -> Result<Doomed, ErrorCode> {
         let tree = self.tree;
         let mut next = self.pending.below(top);
         // Only proposed znodes can be met twice.
         let proposed: BTreeSet<String> = next.iter().cloned().collect();
         let mut met = BTreeSet::new();
         next.push(top.into());
-        let mut paths = Vec::new();
+        let (mut found, mut path) = (Doomed::default(), String::new());
         // Parents with the children that follow. Each child is looked at by itself: a refusal must not
         // take longer because there are a million.
         let mut families: Vec<(String, _)> = Vec::new();
         loop {
-            let path = match families.last_mut() {
-                Some((parent, names)) => match Iterator::next(names) {
-                    Some(name) => [parent, "/", name].concat(),
+            path.clear();
+            let known = match families.last_mut() {
+                Some((parent, children)) => match Iterator::next(children) {
+                    Some(child) => {
+                        path.extend([parent, "/", Znode::name(&child)]);
+                        Some(child)
+                    }
                     None => {
                         families.pop();
                         continue;
                     }
                 },
                 None => match next.pop() {
-                    Some(path) => path,
-                    None => return Ok(paths),
+                    Some(proposed) => {
+                        path = proposed;
+                        None
+                    }
+                    None => return Ok(found),
                 },
             };
-            let Some(znode) = self.look(self.at(&path)) else {
+            let applied = || known.or_else(|| tree.get(&path));
+            let Some(znode) = self.pending.look_with(self.at(&path), applied) else {
                 // Its children are to be deleted as well.
                 continue;
             };
             self.permit(&znode, perms::DELETE)?;
-            let applied = (znode.child_count() > 0).then(|| tree.get(&path)).flatten();
+            let applied = (znode.child_count() > 0).then(applied).flatten();
             // If the znode is to be deleted and created again, its children are to be deleted, too.
             let applied = applied.filter(|it| it.persisted().czxid == znode.stat().czxid);
             tree.warm_children(applied.into_iter());
-            let family = applied.map(|it| (path.clone(), it.children()));
+            let family = applied.map(|it| (path.clone(), it.child_znodes()));
             let bytes = path.len() + DELETION;
             if proposed.contains(&path) && !met.insert(path.clone()) {
                 continue;
             }
-            paths.push(path);
+            found.push(&path, &znode);
             self.room = self.room.checked_sub(bytes).ok_or(ErrorCode::NotEmpty)?;
-            if paths.len() > limit {
+            if found.znodes().len() > limit {
                 return Err(ErrorCode::NotEmpty);
             }
             families.extend(family);
@@ -232,7 +241,7 @@ fn nothing(path: Cow<'_, str>) -> Txn<'_> {
     Txn::Check(CheckTxn { path, version: -1 })
 }
 
-/// The metadata as clients will see it; the same as [`Znode::stat`](crate::Znode::stat).
+/// The metadata as clients will see it; the same as [`Znode::stat`].
 fn shown(znode: &View<'_>, config: &TreeConfig) -> Stat {
     let stat = znode.stat();
     let num_children = znode.child_count() as i32;

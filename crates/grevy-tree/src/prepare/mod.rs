@@ -10,6 +10,7 @@ mod counter;
 mod create;
 mod delete;
 mod dialect;
+mod doomed;
 mod draft;
 mod multi;
 mod pending;

@@ -39,18 +39,19 @@ impl Preparer<'_> {
                 next.push(op);
             }
             let is_last = next.len() < AT_ONCE;
+            let needs_parent =
+                |op: &&MultiOp<'_>| !matches!(op, MultiOp::SetData(_) | MultiOp::Check(_));
+            let parents = || parents_of(next.iter().filter(needs_parent).map(MultiOp::path));
             if txns.is_empty() {
-                // The other operations are mostly as long as the first ones.
+                // The other operations are mostly as long as the first ones, and have as many parents.
                 let each = (record.len() - reader.rest().len()) / next.len().max(1);
-                txns.reserve_exact(record.len().div_ceil(each.max(SHORTEST)));
-                self.expect_znodes(txns.capacity());
+                let count = record.len().div_ceil(each.max(SHORTEST));
+                txns.reserve_exact(count);
+                self.expect_znodes(count + count * parents().count() / AT_ONCE);
             }
             let paths = next.iter().map(|op| op.path().as_bytes());
             self.pending.warm(self.tree, paths);
-            let needs_parent =
-                |op: &&MultiOp<'_>| !matches!(op, MultiOp::SetData(_) | MultiOp::Check(_));
-            let children = next.iter().filter(needs_parent).map(MultiOp::path);
-            self.pending.warm(self.tree, parents_of(children));
+            self.pending.warm(self.tree, parents());
             for op in next.drain(..) {
                 if failed {
                     txns.push(Txn::Error(ErrorCode::RuntimeInconsistency.wire()));

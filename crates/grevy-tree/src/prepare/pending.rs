@@ -22,7 +22,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use grevy_proto::txn::{DIGEST_VERSION, TxnDigest};
 use grevy_proto::{Acl, SessionId, StatPersisted, Zxid};
-use records::{KEPT, KEPT_PATH, Records};
+use records::{KEPT, Record, Records};
 
 /// The leader's view of the tree after all proposed transactions. Has a record of each znode that a
 /// proposed transaction changes, and of some that recently applied ones changed. By default,
@@ -175,7 +175,7 @@ impl Pending {
         if record.zxid != written.zxid {
             return;
         }
-        if record.is_quota || record.path.len() > KEPT_PATH || self.records.len() > KEPT {
+        if record.is_quota || record.has_long_path() || self.records.len() > KEPT {
             return self.remove(place);
         }
         if let Some(znode) = &mut self.records[place].znode {
@@ -249,11 +249,19 @@ impl Pending {
 
     /// Finds a znode as it will be after all proposed transactions.
     pub(super) fn look<'a>(&'a self, tree: &'a Tree, at: Hashed<'_>) -> Option<View<'a>> {
-        let Hashed { path, hash } = at;
-        let applied = || {
-            let id = tree.find_hashed(hash, path)?;
+        self.look_with(at, || {
+            let id = tree.find_hashed(at.hash, at.path)?;
             Some(Znode::new(tree, id))
-        };
+        })
+    }
+
+    /// Like [`Pending::look`]. `applied` returns the tree's znode at the path.
+    #[inline]
+    pub(super) fn look_with<'a>(
+        &'a self,
+        Hashed { path, hash }: Hashed<'_>,
+        applied: impl Fn() -> Option<Znode<'a>>,
+    ) -> Option<View<'a>> {
         match self.records.find(hash, path) {
             None => applied().map(View::Applied),
             Some(place) => {
@@ -319,7 +327,7 @@ impl Pending {
             core::mem::replace(&mut record.zxid, zxid),
             core::mem::replace(&mut record.znode, znode),
         );
-        let is_large = record.path.len() > KEPT_PATH
+        let is_large = record.has_long_path()
             || (record.znode.as_ref()).is_some_and(|znode| matches!(znode.acl, PendingAcl::New(_)));
         let must_settle = record.is_quota || is_large || session.is_some();
         if record.is_quota && found.is_none() {
@@ -370,7 +378,10 @@ impl Pending {
     }
 
     fn add(&mut self, at: Hashed<'_>) -> u32 {
-        if let Some(place) = self.records.surplus(self.applied) {
+        // No record of a draft is settled, so a search would be in vain.
+        if self.applied > Zxid::ZERO
+            && let Some(place) = self.records.surplus(self.applied)
+        {
             self.remove(place);
         }
         self.records.add(at.hash, at.path)
@@ -380,7 +391,7 @@ impl Pending {
     pub(super) fn unsettled(&self) -> impl Iterator<Item = &str> {
         let records = self.records.iter();
         let records = records.filter(|record| record.zxid > self.applied);
-        records.map(|record| &*record.path)
+        records.map(Record::path)
     }
 
     /// Sorts the unsettled records until [`Pending::keep`], for a multi that often calls
@@ -412,7 +423,7 @@ impl Pending {
         self.records.examine(self.order.len());
         self.order.iter().filter_map(|written| {
             let record = &self.records[written.place];
-            (record.zxid == written.zxid && record.znode.is_some()).then_some(&*record.path)
+            (record.zxid == written.zxid && record.znode.is_some()).then_some(record.path())
         })
     }
 
@@ -461,26 +472,17 @@ impl Pending {
         self.digest = undo.digest;
     }
 
-    /// Whether the tree's ephemeral znode `path` will still exist and belong to the session `of`.
-    /// Also true if no record mentions it.
-    pub(super) fn leaves_ephemeral(&self, tree: &Tree, path: &str, of: SessionId) -> bool {
-        let place = self.records.find(tree.hash(path), path);
-        place.is_none_or(|place| {
-            owner(tree.config(), self.records[place].znode.as_ref()) == Some(of)
-        })
-    }
-
     /// The paths of the session's ephemeral znodes that have unsettled records.
     pub(super) fn ephemerals(&self, session: SessionId) -> impl Iterator<Item = &str> {
         self.ephemerals
             .range((session, 0)..=(session, u32::MAX))
-            .map(|&(_, place)| &*self.records[place].path)
+            .map(|&(_, place)| self.records[place].path())
     }
 
     fn remove(&mut self, place: u32) {
         let record = &self.records[place];
         if record.is_quota {
-            self.quotas.deleted(&record.path);
+            self.quotas.deleted(record.path());
         }
         if let Some(znode) = &record.znode {
             let session = SessionId(znode.stat.ephemeral_owner);
@@ -520,9 +522,9 @@ impl Pending {
         let mut ephemerals = BTreeSet::new();
         let mut quotas = Quotas::default();
         for record in self.records.iter() {
-            let at = Hashed::new(tree, &record.path);
+            let at = Hashed::new(tree, record.path());
             let place = self.records.find(at.hash, at.path).unwrap();
-            quotas.created(&record.path, place);
+            quotas.created(record.path(), place);
             if record.zxid > self.applied {
                 let session = owner(tree.config(), record.znode.as_ref());
                 ephemerals.extend(session.map(|session| (session, place)));

@@ -1,9 +1,11 @@
 //! Prepares the end of a session.
 
 use super::Preparer;
+use super::doomed::Doomed;
+use super::pending::Hashed;
 use crate::ephemeral_type::EphemeralType;
+use crate::znode::PathMaker;
 use alloc::borrow::Cow;
-use alloc::vec::Vec;
 use grevy_proto::ErrorCode;
 use grevy_proto::txn::Txn;
 
@@ -16,33 +18,44 @@ impl Preparer<'_> {
         if self.context.session_state == Err(moved) {
             return Err(moved);
         }
-        let session = self.context.session;
-        let kept = self
-            .tree
-            .ephemerals(session)
-            .filter(|path| self.pending.leaves_ephemeral(self.tree, path, session));
-        let mut paths: Vec<Cow<'static, str>> = kept.map(Cow::Owned).collect();
-        let is_new = |path: &&str| {
-            self.tree
-                .get(path)
-                .is_none_or(|znode| znode.kind() != EphemeralType::Ephemeral(session))
-        };
-        let new = self.pending.ephemerals(session).filter(is_new);
-        paths.extend(new.map(|path| Cow::Owned(path.into())));
-        // Sort, so that the result does not depend on which transactions are already applied.
-        paths.sort_unstable();
-        self.remove_all(&paths);
+        let mut znodes = self.ephemerals();
+        znodes.sort();
+        self.remove_leaves(&znodes);
         if !self.context.config.close_session_paths {
             return Ok(Txn::CloseSession(None));
         }
         // Shorten a list that would not fit a record, which would stop all servers. They also
         // delete znodes that are not listed.
         let mut room = self.room;
-        paths.retain(|path| {
+        let fits = |path: &&str| {
             let left = room.checked_sub(path.len() + 4);
             room = left.unwrap_or(0);
             left.is_some()
-        });
-        Ok(Txn::CloseSession(Some(paths)))
+        };
+        let listed = znodes.paths().take_while(fits);
+        let paths = listed.map(|path| Cow::Owned(path.into()));
+        Ok(Txn::CloseSession(Some(paths.collect())))
+    }
+
+    /// Returns the znodes that the session will own once everything proposed so far is applied.
+    fn ephemerals(&self) -> Doomed {
+        let (tree, session) = (self.tree, self.context.session);
+        let own = EphemeralType::Ephemeral(session);
+        let (mut znodes, mut paths) = (Doomed::default(), PathMaker::default());
+        for applied in tree.ephemeral_znodes(session, 0) {
+            let path = paths.text_of(&applied);
+            let at = Hashed::new(tree, path);
+            let znode = self.pending.look_with(at, || Some(applied));
+            if let Some(znode) = znode.filter(|znode| znode.kind(tree.config()) == own) {
+                znodes.push(path, &znode);
+            }
+        }
+        let is_new = |path: &&str| tree.get(path).is_none_or(|znode| znode.kind() != own);
+        for path in self.pending.ephemerals(session).filter(is_new) {
+            if let Some(znode) = self.look(self.at(path)) {
+                znodes.push(path, &znode);
+            }
+        }
+        znodes
     }
 }

@@ -18,7 +18,7 @@ impl Pending {
     ) -> impl Iterator<Item = (Hashed<'a>, Option<SessionId>)> {
         self.order.iter().map(|written| {
             let record = &self.records[written.place];
-            let at = Hashed::new(tree, &record.path);
+            let at = Hashed::new(tree, record.path());
             (at, owner(tree.config(), record.znode.as_ref()))
         })
     }
@@ -40,7 +40,7 @@ impl Pending {
         swap(&mut self.ephemerals, &mut draft.ephemerals);
         for written in draft.order.iter().rev() {
             let earlier = &draft.records[written.place];
-            let Hashed { path, hash } = Hashed::new(tree, &earlier.path);
+            let Hashed { path, hash } = Hashed::new(tree, earlier.path());
             let place = self.records.find(hash, path).unwrap_or_else(|| {
                 let place = self.records.add(hash, path);
                 let record = &mut self.records[place];

@@ -4,11 +4,11 @@ use super::PendingZnode;
 use crate::prefetch::prefetch;
 use crate::short::are_equal;
 use crate::warm::AT_ONCE;
-use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::{Index, IndexMut};
 use grevy_proto::Zxid;
 use hashbrown::HashTable;
+use smallvec::SmallVec;
 
 /// Largest number of records before settled ones are removed. Small in builds with assertions, so
 /// that tests and simulations reach it.
@@ -20,7 +20,9 @@ pub(super) const KEPT: usize = match () {
 /// Number of records to examine when looking for one to remove.
 const TRIES: usize = 8;
 /// Longest path whose record and memory are kept, in bytes.
-pub(super) const KEPT_PATH: usize = 256;
+const KEPT_PATH: usize = 256;
+/// Longest path that needs no allocation, in bytes. The requests with the most znodes have such paths.
+const SHORT_PATH: usize = 32;
 /// The zxid of a vacant place; later than any real one.
 const VACANT: Zxid = Zxid(i64::MAX);
 
@@ -41,7 +43,7 @@ pub(super) struct Records {
 
 pub(super) struct Record {
     /// The path. A vacant place keeps its memory for the next record.
-    pub(super) path: String,
+    path: SmallVec<[u8; SHORT_PATH]>,
     /// The tree's hash of the path.
     hash: u32,
     /// Whether the path is one for a quota's limits or usage.
@@ -50,6 +52,18 @@ pub(super) struct Record {
     pub(super) zxid: Zxid,
     /// The future znode; `None` if it will not exist.
     pub(super) znode: Option<PendingZnode>,
+}
+
+impl Record {
+    pub(super) fn path(&self) -> &str {
+        // The bytes were copied from a string.
+        str::from_utf8(&self.path).unwrap_or_default()
+    }
+
+    /// Whether the path is too long for the record to be kept.
+    pub(super) fn has_long_path(&self) -> bool {
+        self.path.len() > KEPT_PATH
+    }
 }
 
 impl Records {
@@ -75,7 +89,7 @@ impl Records {
         self.examine(1);
         let is_it = |place: &u32| {
             let record = &self[*place];
-            record.hash == hash && are_equal(record.path.as_bytes(), path.as_bytes())
+            record.hash == hash && are_equal(&record.path, path.as_bytes())
         };
         self.index.find(spread(hash), is_it).copied()
     }
@@ -94,7 +108,7 @@ impl Records {
         hashes.iter().zip(places).filter_map(|(hash, place)| {
             let record = place.map(|place| &self[place]);
             let record = record.filter(|record| record.hash == *hash);
-            let record = record.inspect(|record| prefetch(record.path.as_bytes()));
+            let record = record.inspect(|record| prefetch(&*record.path));
             record.is_none().then_some(*hash)
         })
     }
@@ -103,7 +117,7 @@ impl Records {
     pub(super) fn add(&mut self, hash: u32, path: &str) -> u32 {
         let place = self.vacant.pop().unwrap_or_else(|| {
             self.records.push(Record {
-                path: String::new(),
+                path: SmallVec::new(),
                 hash,
                 is_quota: false,
                 zxid: VACANT,
@@ -112,7 +126,7 @@ impl Records {
             self.records.len() as u32 - 1
         });
         let record = &mut self[place];
-        record.path.push_str(path);
+        record.path.extend_from_slice(path.as_bytes());
         record.hash = hash;
         record.is_quota = super::is_quota(path);
         let records = &self.records;
@@ -148,7 +162,7 @@ impl Records {
         let hash = spread(record.hash);
         match record.path.capacity() {
             0..=KEPT_PATH => record.path.clear(),
-            _ => record.path = String::new(),
+            _ => record.path = SmallVec::new(),
         }
         (record.zxid, record.znode) = (VACANT, None);
         if let Ok(entry) = self.index.find_entry(hash, |found| *found == place) {
