@@ -27,6 +27,7 @@ pub mod notebook;
 mod own_writes;
 mod pings;
 mod reason;
+mod restoring;
 mod sasl;
 mod stats;
 mod unanswered;
@@ -65,6 +66,7 @@ use grevy_proto::{Decode, ErrorCode, Id, OpCode, Reader, SessionId, Xid, Zxid};
 use grevy_tree::Tree;
 use looking_back::LookingBack;
 use notebook::Notebook;
+use restoring::Restoring;
 use unanswered::{Submitted, Unanswered};
 use unsent::UnsentAnswers;
 use writing::Writing;
@@ -172,6 +174,8 @@ pub struct Connection {
     notebook: Option<Box<Notebook>>,
     /// See [`Connection::lend_draft`].
     drafted: Option<Box<Drafted>>,
+    /// See [`Connection::restore_watches_ahead`].
+    restoring: Option<Box<Restoring>>,
 }
 
 impl Connection {
@@ -211,6 +215,7 @@ impl Connection {
             audit: None,
             notebook: None,
             drafted: None,
+            restoring: None,
         }
     }
 
@@ -345,8 +350,7 @@ impl Connection {
     /// Bytes of the reads that are accepted but wait, and expected bytes of their answers. Includes a question
     /// for missed events, and the events that are kept back meanwhile.
     pub fn bytes_expected(&self) -> usize {
-        let held = self.looking_back.as_ref().map_or(0, |back| back.memory());
-        self.unanswered.expected() + held
+        self.unanswered.expected() + self.held_memory()
     }
 
     /// The part of [`Connection::bytes_expected`] that the waiting reads take up themselves.
@@ -356,8 +360,7 @@ impl Connection {
 
     /// Bytes of memory for the output, for all requests without an answer, and for the events that are kept back.
     pub fn memory(&self) -> usize {
-        let held = self.looking_back.as_ref().map_or(0, |back| back.memory());
-        self.output.memory() + self.unanswered.bytes() + held
+        self.output.memory() + self.unanswered.bytes() + self.held_memory()
     }
 
     /// Bytes of answers in the output, or more. All other output is events.
@@ -584,6 +587,7 @@ impl Connection {
             self.state = State::Closing(reason);
             self.unanswered = Unanswered::default();
             self.looking_back = None;
+            self.restoring = None;
         }
     }
 

@@ -5,6 +5,7 @@ mod draft;
 mod gap;
 mod long_lists;
 mod multi;
+pub(crate) mod set_watches;
 mod wanted;
 
 pub(crate) use draft::Request as DraftRequest;
@@ -23,16 +24,13 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use gap::Gaps;
 use grevy_proto::dialect::FEATURE_FLAGS;
-use grevy_proto::event::{EventType, encode_notification};
 use grevy_proto::multi::decode_read;
 use grevy_proto::reply::{GetDataResponse, ReplyHeader};
-use grevy_proto::request::{PathOnly, Read, SetWatches, SetWatches2, WatchOf};
-use grevy_proto::{
-    Decode, DecodeError, Encode, ErrorCode, Id, OpCode, Reader, SessionId, Xid, Zxid,
-};
+use grevy_proto::request::{PathOnly, Read, WatchOf};
+use grevy_proto::{Decode, DecodeError, Encode, ErrorCode, Id, OpCode, Reader, SessionId, Xid};
 use grevy_tree::permission::Checker;
-use grevy_tree::watch::{CatchUp, WatchMode, WatcherId, WatcherType};
-use grevy_tree::{Details, ListPiece, Listing, PathMaker, Tree, Znode};
+use grevy_tree::watch::{WatchMode, WatcherId, WatcherType};
+use grevy_tree::{Details, EphemeralListing, ListPiece, Listing, Tree, Znode};
 
 /// Whether [`answer`] handles the operation.
 pub fn is_read(op: OpCode) -> bool {
@@ -139,17 +137,8 @@ pub(crate) fn answer_with_gap<W: Watches>(
     view: View<'_, W>,
 ) -> (ErrorCode, Option<Gap>) {
     let result = match op {
-        OpCode::SetWatches => SetWatches::decode(&mut reader).map(|standard| {
-            let request = SetWatches2 {
-                standard,
-                persistent: Vec::new(),
-                persistent_recursive: Vec::new(),
-            };
-            set_watches(caller, &request, view);
-        }),
-        OpCode::SetWatches2 => {
-            SetWatches2::decode(&mut reader).map(|request| set_watches(caller, &request, view))
-        }
+        OpCode::SetWatches | OpCode::SetWatches2 => set_watches::decode(op, &mut reader)
+            .map(|request| set_watches::answer(caller, &request, view)),
         _ => Ok(()),
     };
     let start = caller.output.len();
@@ -392,7 +381,9 @@ fn record<W: Watches>(
             let count = i32::try_from(znode.descendant_count()).unwrap_or(i32::MAX);
             count.encode(caller.output);
         }
-        OpCode::GetEphemerals => get_ephemerals(caller, reader, view)?,
+        OpCode::GetEphemerals => {
+            return Ok(get_ephemerals(caller, aids, &prefix_of(reader)?, view.tree));
+        }
         OpCode::MultiRead => return multi::answer(caller, aids, reader, view),
         op if dialect::is_read(op) => return dialect::answer(caller, aids, op, reader, view),
         OpCode::AddWatch => {
@@ -479,99 +470,24 @@ fn add_watch<W: Watches>(caller: &Caller<'_>, path: &str, mode: WatchMode, view:
     view.watches.with(|table| table.add(watcher, path, mode));
 }
 
-/// Lists the session's ephemeral znodes whose paths begin with a prefix, by plain comparison of
-/// text.
-fn get_ephemerals<W>(
+/// Decodes the text with which the paths for a getEphemerals begin.
+fn prefix_of<'r>(reader: &mut Reader<'r>) -> Result<Cow<'r, str>, DecodeError> {
+    let prefix = reader.string()?.filter(|it| !matches!(it.trim(), "" | "/"));
+    Ok(prefix.unwrap_or_default())
+}
+
+/// Lists the session's ephemeral znodes whose paths begin with a prefix.
+fn get_ephemerals(
     caller: &mut Caller<'_>,
-    reader: &mut Reader<'_>,
-    view: View<'_, W>,
-) -> Result<(), Failure> {
-    let prefix = reader.string()?.unwrap_or_default();
-    let prefix = match prefix.trim() {
-        "" | "/" => "",
-        _ => &*prefix,
-    };
-    let out = &mut *caller.output;
-    let start = out.len();
-    let mut count = 0i32;
-    count.encode(out);
-    let mut paths = PathMaker::default();
-    for znode in view.tree.ephemeral_znodes(caller.session, 0) {
-        let path = paths.path_of(&znode);
-        // glibc takes longer to compare with an empty text than this loop takes for all else.
-        if prefix.is_empty() || path.starts_with(prefix.as_bytes()) {
-            Some(path).encode(out);
-            count += 1;
-        }
-    }
-    out[start..start + 4].copy_from_slice(&count.to_be_bytes());
-    Ok(())
-}
-
-/// Registers watches of an earlier connection. Events that they missed are sent at once, with the
-/// zxid -1.
-fn set_watches<W: Watches>(caller: &mut Caller<'_>, request: &SetWatches2<'_>, view: View<'_, W>) {
-    let Caller {
-        id,
-        ids,
-        output,
-        stats,
-        ..
-    } = caller;
-    restore_watches(*id, ids, request, view, &mut |kind, path| {
-        let before = output.len();
-        encode_notification(Zxid(-1), kind, path, output);
-        stats.count_events(1, output.len() - before);
-    });
-}
-
-/// Registers watches of an earlier connection. Calls `miss` for each event that those which fire once
-/// have missed.
-pub(crate) fn restore_watches<W: Watches>(
-    client: ClientId,
-    ids: &[Id],
-    request: &SetWatches2<'_>,
-    view: View<'_, W>,
-    miss: &mut dyn FnMut(EventType, &str),
-) {
-    let checker = Checker::for_one_client();
-    let mut look = |path: &str| {
-        let znode = view.tree.get(path)?;
-        let stat = znode.persisted();
-        Some(CatchUp {
-            mzxid: stat.mzxid,
-            pzxid: stat.pzxid,
-            readable: view.config.may_read(&checker, znode.access(), ids),
-        })
-    };
-    let SetWatches2 {
-        standard,
-        persistent,
-        persistent_recursive,
-    } = request;
-    let lists = [&standard.data, &standard.exist, &standard.child];
-    let lists = lists.into_iter().chain([persistent, persistent_recursive]);
-    for (kind, list) in lists.enumerate() {
-        // Others may use the table in between.
-        for paths in list.chunks(AT_ONCE) {
-            view.tree.warm(paths.iter().map(|path| path.as_bytes()));
-            let list = |wanted| match kind == wanted {
-                true => paths.to_vec(),
-                false => Vec::new(),
-            };
-            let part = SetWatches2 {
-                standard: SetWatches {
-                    relative_zxid: standard.relative_zxid,
-                    data: list(0),
-                    exist: list(1),
-                    child: list(2),
-                },
-                persistent: list(3),
-                persistent_recursive: list(4),
-            };
-            view.watches.with(|table| {
-                table.set_again(WatcherId(client.0), &part, &mut look, miss);
-            });
-        }
-    }
+    aids: &mut Aids<'_>,
+    prefix: &str,
+    tree: &Tree,
+) -> Option<Gap> {
+    let is_wanted = |it: &mut EphemeralListing| it.is_for(caller.session, prefix);
+    let drafted = (aids.drafted.as_mut()).and_then(|it| it.ephemerals.take_if(is_wanted));
+    let (is_long, mut gaps) = (drafted.is_some(), Gaps::default());
+    let listing = drafted.unwrap_or_else(|| EphemeralListing::new(caller.session, prefix));
+    let (count, pieces) = listing.finish(tree);
+    gaps.list(count, pieces, is_long, caller.output);
+    gaps.together()
 }

@@ -7,11 +7,14 @@ use crate::arena::NO_PARENT;
 use crate::tree::{Tree, split_path};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 /// Number of children in a part of a list of names. Small in tests, so that they have many parts.
 const NAMES: usize = if cfg!(test) { 4 } else { 1024 };
 /// Number of children in a part of a list with details. These change more often, and take longer to copy.
 const DETAILS: usize = if cfg!(test) { 2 } else { 64 };
+/// Number of znodes, by their numbers, that share a count of ephemeral ones.
+const EPHEMERALS: u32 = if cfg!(test) { 4 } else { 512 };
 /// Most counts of each kind for single znodes. A multiRead names 60,000 znodes at most, unless the limit for requests is raised.
 const ZNODES: u32 = if cfg!(test) { 64 } else { 1 << 18 };
 /// Most descendants of one znode that a witness vouches for.
@@ -28,6 +31,8 @@ pub(crate) struct ChangeCounts {
     names: Counts,
     /// By the number of a part: the same, and changes of the children at its places.
     details: Counts,
+    /// By a range of znodes' numbers: ephemeral znodes that have come or gone.
+    ephemerals: Counts,
     created: u32,
     /// Tells these counts from those of another tree. Each copy holds a reference from before its first look at a count.
     pub(crate) identity: Arc<()>,
@@ -61,6 +66,19 @@ impl ChangeCounts {
         self.created = self.created.wrapping_add(1);
     }
 
+    /// Notes that the ephemeral znode `id` has come or gone.
+    pub(crate) fn note_ephemeral(&mut self, id: u32) {
+        if self.has_copies() {
+            self.ephemerals.raise((id / EPHEMERALS) as usize);
+        }
+    }
+
+    /// Makes these counts the `source` of a copy. Returns whether they were its source already.
+    pub(crate) fn adopt(&self, source: &mut Option<Arc<()>>) -> bool {
+        let before = source.replace(self.identity.clone());
+        before.is_some_and(|it| Arc::ptr_eq(&it, &self.identity))
+    }
+
     /// Whether any copy needs the counts. A new one needs access to the tree, so none can begin during a change.
     #[inline]
     fn has_copies(&self) -> bool {
@@ -81,6 +99,19 @@ impl ChangeCounts {
             (_, false) => self.names.get(part),
             (_, true) => self.details.get(part),
         }
+    }
+
+    /// Returns the count for a znode and its children.
+    pub(crate) fn of_family(&self, parent: u32) -> u32 {
+        self.of(Subject::Family(parent))
+    }
+
+    /// Returns the count for the ephemeral znodes with these numbers.
+    pub(crate) fn of_ephemerals(&self, numbers: &Range<u32>) -> u32 {
+        let (first, end) = (numbers.start / EPHEMERALS, numbers.end.div_ceil(EPHEMERALS));
+        let counts = self.ephemerals.0.iter().take(end as usize);
+        let counts = counts.skip(first as usize);
+        counts.fold(0, |sum, count| sum.wrapping_add(*count))
     }
 
     fn of(&self, subject: Subject) -> u32 {
@@ -251,12 +282,14 @@ mod tests {
     fn counts_take_no_memory_without_copies() {
         let mut tree = tree_with(0..100);
         set(&mut tree, "/a/0050", 1);
+        toggle(&mut tree, "/a/new~");
         let changes = &tree.arena.changes;
         let all = [
             &changes.own,
             &changes.children,
             &changes.names,
             &changes.details,
+            &changes.ephemerals,
         ];
         assert!(all.iter().all(|counts| counts.0.is_empty()));
     }

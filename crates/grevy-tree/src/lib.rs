@@ -44,7 +44,10 @@ pub use charset::{Charset, Encoding};
 pub use descent::Kinship;
 pub use ephemeral_type::EphemeralType;
 pub use hindsight::Hindsight;
-pub use listing::{Columns, Details, ListPiece, ListRefusal, Listing, ListingStock, MayRead};
+pub use listing::{
+    Columns, Details, EphemeralListing, ListPiece, ListRefusal, ListSlice, Listing, ListingStock,
+    MayRead, RecursiveListing, RecursiveRules, RecursiveTally,
+};
 pub use loader::{Fed, LoadError, Loader};
 pub use long_data::LongData;
 pub use long_lists::LongLists;

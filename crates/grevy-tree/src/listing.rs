@@ -3,12 +3,16 @@
 //! The children of a znode fall into *parts* by their places. The tree counts the changes of each part, and a
 //! [`Listing`] copies a part again if its count has moved. The result is the list at the time of the last slice.
 
+mod ephemeral;
 mod part;
+mod recursive;
 mod stock;
 #[cfg(test)]
 pub(crate) mod tests;
 
+pub use ephemeral::EphemeralListing;
 pub use part::{Details, ListPiece, MayRead};
+pub use recursive::{RecursiveListing, RecursiveRules, RecursiveTally};
 pub use stock::ListingStock;
 
 use crate::change_counts::ChangeCounts;
@@ -21,6 +25,17 @@ use part::Part;
 const SLICE: usize = if cfg!(test) { 32 } else { 256 << 10 };
 /// Most rounds through all parts. Children may change faster than they are copied.
 const ROUNDS: u8 = 3;
+/// Looking at a znode takes as long as copying this many bytes.
+const LOOK: usize = 16;
+
+/// The outcome of one slice of a list.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ListSlice {
+    /// The work for the slice's copies, in bytes.
+    pub work: usize,
+    /// Whether the slice has reached the end of the list.
+    pub ends_round: bool,
+}
 
 /// A list of a znode's children, as far as it is copied. The default one has all names and nothing else.
 #[derive(Debug, Default)]

@@ -453,6 +453,7 @@ impl Tree {
             EphemeralType::Ephemeral(session) => {
                 let sizes = Sizes::of_one(path_len, self.arena.levels_beyond(USUAL_DEPTH, id));
                 self.ephemerals.add(session, id, sizes);
+                self.arena.changes.note_ephemeral(id);
             }
             EphemeralType::Container => _ = self.containers.insert(id),
             EphemeralType::Ttl(_) => _ = self.ttl_znodes.insert(id),
@@ -491,6 +492,7 @@ impl Tree {
                 let path_len = size(path, None) as usize;
                 let sizes = Sizes::of_one(path_len, self.arena.levels_beyond(USUAL_DEPTH, id));
                 self.ephemerals.remove(session, id, sizes);
+                self.arena.changes.note_ephemeral(id);
             }
             EphemeralType::Container => {
                 self.containers.remove(&id);

@@ -98,18 +98,14 @@ impl Connection {
             OpCode::Ping => Xid::PING,
             _ => xid,
         };
-        let (record, before) = (reader.rest(), self.output.len());
+        let record = reader.rest();
         self.is_clickhouse |= op == OpCode::GetData && asks_for_flags(record);
-        let mut caller = reads::Caller {
-            id: self.id,
-            session: self.session().unwrap_or(SessionId::NONE),
-            ids: &self.ids,
-            output: self.output.tail(),
-            stats: &mut self.stats,
-            speaks: &mut self.speaks,
-            looked_at: 0,
+        let reader = match op {
+            OpCode::SetWatches | OpCode::SetWatches2 => self.finish_restoring(reader, view),
+            _ => reader,
         };
-        let drafted = self.drafted.as_deref_mut();
+        let before = self.output.len();
+        let (mut caller, drafted) = self.caller();
         let (code, gap) = reads::answer_with_gap(&mut caller, drafted, op, xid, reader, view);
         if let Some(gap) = gap {
             self.output.fill(gap);
@@ -132,6 +128,21 @@ impl Connection {
                 notebook.note(answered, named_path(op, record));
             }
         }
+    }
+
+    /// Returns the parts of the connection that the answer to a read needs.
+    #[inline]
+    pub(super) fn caller(&mut self) -> (reads::Caller<'_>, Option<&mut reads::Drafted>) {
+        let caller = reads::Caller {
+            id: self.id,
+            session: self.session().unwrap_or(SessionId::NONE),
+            ids: &self.ids,
+            output: self.output.tail(),
+            stats: &mut self.stats,
+            speaks: &mut self.speaks,
+            looked_at: 0,
+        };
+        (caller, self.drafted.as_deref_mut())
     }
 
     /// Closes the connection if the client watches too many long paths after a request of `len` bytes.

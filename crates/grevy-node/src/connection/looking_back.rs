@@ -4,7 +4,7 @@
 //! gets everything in the order in which it happened.
 
 use super::notebook::Answered;
-use super::{Action, Connection, Frames, OutputBuffer, View};
+use super::{Action, Connection, OutputBuffer, View};
 use crate::config::NodeConfig;
 use crate::missed::{Ask, Found, PastEvent};
 use crate::reads;
@@ -40,7 +40,7 @@ pub(super) struct LookingBack {
     /// Events of watches that fire once, and would have fired meanwhile.
     fired: Vec<(EventType, Box<str>)>,
     /// Frames of events that have come since.
-    held: OutputBuffer,
+    pub held: OutputBuffer,
 }
 
 impl LookingBack {
@@ -76,7 +76,7 @@ impl Connection {
         let since = request.standard.relative_zxid;
         let until = view.tree.last_zxid();
         let mut fired = Vec::new();
-        reads::restore_watches(self.id, &self.ids, &request, view, &mut |kind, path| {
+        reads::set_watches::restore(self.id, &self.ids, &request, view, &mut |kind, path| {
             fired.push((kind, path.into()));
         });
         if self.limit_long_paths(len, view) {
@@ -191,20 +191,5 @@ impl Connection {
         let before = self.output.len();
         encode_notification(zxid, kind, path, self.output.tail());
         self.stats.count_events(1, self.output.len() - before);
-    }
-
-    /// Keeps events back while the log is being searched. Returns whether that is so.
-    pub(super) fn hold_events(&mut self, frames: Frames<'_>, limit: usize) -> bool {
-        let Some(back) = &mut self.looking_back else {
-            return false;
-        };
-        let waiting = back.held.len();
-        if waiting > limit {
-            self.cut_off(waiting);
-            return true;
-        }
-        back.held.add_events(frames);
-        self.stats.count_events(frames.count, frames.bytes.len());
-        true
     }
 }

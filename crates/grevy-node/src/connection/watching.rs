@@ -58,6 +58,29 @@ impl Connection {
         self.stats.count_events(frames.count, frames.bytes.len());
     }
 
+    /// Keeps events back while the client has yet to get those that it has missed. Returns whether that is so.
+    fn hold_events(&mut self, frames: Frames<'_>, limit: usize) -> bool {
+        let held = match (&mut self.looking_back, &mut self.restoring) {
+            (Some(back), _) => &mut back.held,
+            (None, Some(restoring)) => &mut restoring.held,
+            (None, None) => return false,
+        };
+        let waiting = held.len();
+        if waiting > limit {
+            self.cut_off(waiting);
+            return true;
+        }
+        held.add_events(frames);
+        self.stats.count_events(frames.count, frames.bytes.len());
+        true
+    }
+
+    /// Bytes of memory for a question for missed events, and for the events that are kept back.
+    pub(super) fn held_memory(&self) -> usize {
+        let asking = self.looking_back.as_ref().map_or(0, |it| it.memory());
+        asking + self.restoring.as_ref().map_or(0, |it| it.held.memory())
+    }
+
     pub(crate) fn lag(&self) -> Lag {
         self.lag
     }

@@ -12,6 +12,8 @@ impl Connection {
         match self.state {
             State::New => true,
             State::Opening { .. } | State::Closing(_) => false,
+            // Events are kept back until the last slice, so that one must not wait for the client.
+            State::Open(_) if self.restoring.is_some() => true,
             State::Open(_) => {
                 self.looking_back.is_none()
                     && !self.writing.is_held()

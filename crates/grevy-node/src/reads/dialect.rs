@@ -12,8 +12,6 @@ use crate::config::NodeConfig;
 use crate::connection::View;
 use crate::dialect::{SpokenDialect, Told};
 use crate::watches::Watches;
-use alloc::collections::VecDeque;
-use alloc::vec::Vec;
 use grevy_proto::dialect::{FilteredList, Kind, ListWithStatAndData, Recursive, judge};
 use grevy_proto::multi::MultiHeader;
 use grevy_proto::reply::GetDataResponse;
@@ -21,12 +19,10 @@ use grevy_proto::request::{Check, Read};
 use grevy_proto::{Decode, DecodeError, Encode, ErrorCode, OpCode, Reader, Stat};
 use grevy_tree::permission::Checker;
 use grevy_tree::watch::WatchMode;
-use grevy_tree::{Columns, Details, ListRefusal, Listing, Tree, Znode};
+use grevy_tree::{Columns, Details, ListRefusal, Listing, MayRead, RecursiveRules, Tree, Znode};
 
 /// A list with data may be this many times as long as the answers that are limited.
 const LONG_LISTS: usize = 4;
-/// Number of parents whose children a recursive list loads together.
-const LOADED_TOGETHER: usize = 16;
 /// Refuses an answer that would be too long. ClickHouse ends its session upon `MarshallingError`.
 const TOO_LONG: ErrorCode = ErrorCode::BadArguments;
 
@@ -73,19 +69,18 @@ pub(super) fn answer<W: Watches>(
     match op {
         OpCode::FilteredList => {
             let request = FilteredList::decode(reader)?.into();
-            return list(caller, aids, &request, false, view);
+            list(caller, aids, &request, false, view)
         }
         OpCode::ListWithStatAndData => {
             let request = ListWithStatAndData::decode(reader)?;
-            return list(caller, aids, &request, true, view);
+            list(caller, aids, &request, true, view)
         }
         OpCode::ListRecursive => {
             let request = Recursive::decode(reader)?;
-            list_recursive(caller, aids.checker, &request, view)?;
+            list_recursive(caller, aids, &request, view)
         }
-        _ => check_alone(caller, aids.checker, op, reader, view)?,
+        _ => check_alone(caller, aids.checker, op, reader, view).map(|()| None),
     }
-    Ok(None)
 }
 
 /// Returns the details that a list needs of each child; `None` if it has nothing but all names.
@@ -168,72 +163,58 @@ fn copy_details<W>(
     Err(refusal)
 }
 
-fn encode_len(len: usize, out: &mut Vec<u8>) {
-    i32::try_from(len).unwrap_or(i32::MAX).encode(out);
+/// Returns the rules for a recursive list of up to `most_paths` paths. `spent`: the work for the answer so far, in bytes.
+pub(super) fn recursive_rules<'a>(
+    most_paths: usize,
+    spent: usize,
+    may_read: MayRead<'a>,
+    config: &NodeConfig,
+) -> RecursiveRules<'a> {
+    RecursiveRules {
+        most_paths,
+        most_work: config.output_limit.saturating_sub(spent),
+        look: LIST_ENTRY,
+        may_read,
+    }
 }
 
 /// Lists the paths of the descendants, level by level. Leaves out those that may not be read, with
 /// everything below them, and ends without a word at the limit that the client has set.
 fn list_recursive<W: Watches>(
     caller: &mut Caller<'_>,
-    checker: &Checker,
+    aids: &mut Aids<'_>,
     request: &Recursive<'_>,
     view: View<'_, W>,
-) -> Result<(), Failure> {
+) -> Result<Option<Gap>, Failure> {
+    let (checker, ids) = (aids.checker, caller.ids);
     let top = readable(caller, checker, &request.path, view)?;
-    let start = caller.output.len();
-    encode_len(0, caller.output);
-    // The znodes whose children follow, each with the place of its path in the answer.
-    let mut parents: VecDeque<(Znode<'_>, usize, usize)> = VecDeque::new();
-    // Number of listed paths, and of the first `parents` whose children are loaded.
-    let (mut found, mut loaded) = (0, 0);
-    let top_path = request.path.strip_suffix('/').unwrap_or(&request.path);
-    let (mut parent, mut place) = (top, None);
-    'all: loop {
-        for child in parent.child_znodes() {
-            if found >= request.limit() {
-                break 'all;
-            }
-            caller.looked_at += 1;
-            if caller.work_since(start) > view.config.output_limit {
-                return Err(TOO_LONG.into());
-            }
-            if check(caller, checker, &child, view).is_err() {
-                continue;
-            }
-            let (name, out) = (child.name_bytes(), &mut *caller.output);
-            let parent_len = match place {
-                Some((_, len)) => len,
-                None => top_path.len(),
-            };
-            let len = parent_len + 1 + name.len();
-            encode_len(len, out);
-            let at = out.len();
-            match place {
-                Some((from, len)) => out.extend_from_within(from..from + len),
-                None => out.extend_from_slice(top_path.as_bytes()),
-            }
-            out.push(b'/');
-            out.extend_from_slice(name);
-            found += 1;
-            if child.child_count() > 0 {
-                parents.push_back((child, at, len));
-            }
+    let may_read = |znode: &Znode<'_>| view.config.may_read(checker, znode.access(), ids);
+    let (start, mut gaps) = (caller.output.len(), Gaps::default());
+    let spent = size_of::<i32>() + caller.work_since(start);
+    let rules = recursive_rules(request.limit(), spent, &may_read, view.config);
+    let drafted = aids.drafted.as_mut();
+    let tally = match drafted.and_then(|it| it.next_recursive(&request.path)) {
+        Some(listing) => {
+            let (tally, pieces) = listing.finish(view.tree, top, &rules);
+            gaps.list(tally.paths, pieces, !tally.is_refused, caller.output);
+            tally
         }
-        if loaded == 0 {
-            loaded = parents.len().min(LOADED_TOGETHER);
-            view.tree
-                .warm_children(parents.iter().take(loaded).map(|it| it.0));
+        None => {
+            0i32.encode(caller.output);
+            let tally = rules.list(view.tree, top, caller.output);
+            let count = i32::try_from(tally.paths).unwrap_or(i32::MAX);
+            caller.output[start..start + 4].copy_from_slice(&count.to_be_bytes());
+            tally
         }
-        let Some((znode, at, len)) = parents.pop_front() else {
-            break;
-        };
-        loaded -= 1;
-        (parent, place) = (znode, Some((at, len)));
+    };
+    caller.looked_at += tally.looked_at;
+    if tally.is_refused {
+        // The needless copy counts for the limit of a multiRead.
+        caller.looked_at += tally.bytes / LIST_ENTRY;
+        caller.output.truncate(start);
+        return Err(TOO_LONG.into());
     }
-    let count = i32::try_from(found).unwrap_or(i32::MAX);
-    caller.output[start..start + 4].copy_from_slice(&count.to_be_bytes());
-    Ok(())
+    Ok(gaps.together())
 }
 
 /// Answers a check outside of a multi, which changes nothing.

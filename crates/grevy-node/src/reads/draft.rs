@@ -7,21 +7,22 @@ mod run;
 
 pub(super) use run::Run;
 
-use super::dialect::expected_of_details;
+use super::dialect::{expected_of_details, recursive_rules};
 use super::wanted::{Content, Wanted};
-use super::{Caller, LIST_ENTRY, VERY_LONG_LIST, expected_of_children};
+use super::{Caller, LIST_ENTRY, VERY_LONG_LIST, expected_of_children, prefix_of};
 use crate::config::NodeConfig;
 use crate::connection::{ClientId, View};
 use crate::dialect::SpokenDialect;
 use crate::watches::Watches;
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem::take;
 use grevy_proto::{Id, OpCode, Reader, SessionId};
 use grevy_tree::permission::Checker;
-use grevy_tree::{Listing, ListingStock, Tree, Znode};
+use grevy_tree::{EphemeralListing, Listing, ListingStock, RecursiveListing, Tree, Znode};
 
 /// Work from which on a run ends, in bytes. The same holds for a slice of the first round, and further rounds have longer ones.
 const SLICE: usize = 256 << 10;
@@ -67,6 +68,9 @@ pub struct AnswerDraft {
 enum Section {
     /// A long list, and its parent's path.
     List(Listing, String),
+    /// A long recursive list, the path of its top, and its limit for paths.
+    Recursive(Box<RecursiveListing>, String, usize),
+    Ephemerals(Box<EphemeralListing>),
     Run(Run),
 }
 
@@ -74,6 +78,9 @@ enum Section {
 #[derive(Debug, Default)]
 pub struct Drafted {
     pub(super) lists: ListingStock,
+    pub(super) ephemerals: Option<EphemeralListing>,
+    /// Recursive lists by their top's path, each with the number of those that are taken.
+    recursive: BTreeMap<String, (Vec<RecursiveListing>, usize)>,
     runs: Vec<Run>,
     request: Option<Request>,
 }
@@ -87,15 +94,22 @@ impl AnswerDraft {
                 | OpCode::GetChildren2
                 | OpCode::FilteredList
                 | OpCode::ListWithStatAndData
+                | OpCode::ListRecursive
+                | OpCode::GetEphemerals
         );
         (is_list || op == OpCode::MultiRead) && expected >= VERY_LONG_LIST
     }
 
     pub(crate) fn new(request: Request) -> Self {
+        let prefix = match request.op {
+            OpCode::GetEphemerals => prefix_of(&mut Reader::new(&request.record)).ok(),
+            _ => None,
+        };
+        let ephemerals = prefix.map(|it| Box::new(EphemeralListing::new(request.session, &it)));
         Self {
+            sections: Vec::from_iter(ephemerals.map(Section::Ephemerals)),
             request,
             planned: 0,
-            sections: Vec::new(),
             next: 0,
             before: 0,
             copied: 0,
@@ -119,6 +133,7 @@ impl AnswerDraft {
             if self.before > view.config.output_limit {
                 return false;
             }
+            let may_read = |it: &Znode<'_>| self.request.may_read(&checker, it, view.config);
             self.before += match &mut self.sections[self.next] {
                 Section::Run(run) => {
                     let Some(work) = run.renew(&self.request, &checker, view) else {
@@ -129,8 +144,6 @@ impl AnswerDraft {
                 }
                 Section::List(listing, path) => {
                     let (parent, before) = (view.tree.get(path), listing.copied());
-                    let may_read =
-                        |it: &Znode<'_>| self.request.may_read(&checker, it, view.config);
                     let goes_on = parent.is_some_and(|it| listing.advance_for(&it, &may_read));
                     self.copied += listing.copied() - before;
                     if goes_on {
@@ -139,6 +152,25 @@ impl AnswerDraft {
                     let looked_at = parent.filter(|_| listing.details().is_some());
                     let looked_at = looked_at.map_or(0, |it| it.child_count());
                     listing.encoded_len() + looked_at * LIST_ENTRY
+                }
+                Section::Recursive(listing, path, most) => {
+                    let rules = recursive_rules(*most, self.before, &may_read, view.config);
+                    if let Some(top) = view.tree.get(path) {
+                        let slice = listing.advance(view.tree, top, &rules, end - self.copied);
+                        self.copied += slice.work;
+                        if !slice.ends_round {
+                            return true;
+                        }
+                    }
+                    rules.work(&listing.tally())
+                }
+                Section::Ephemerals(listing) => {
+                    let slice = listing.advance(view.tree, end - self.copied);
+                    self.copied += slice.work;
+                    if !slice.ends_round {
+                        return true;
+                    }
+                    0
                 }
             };
             self.next += 1;
@@ -150,7 +182,12 @@ impl AnswerDraft {
     fn end_round(&mut self) -> bool {
         (self.next, self.before) = (0, 0);
         self.rounds += 1;
-        take(&mut self.copied) > SLICE && self.rounds < ROUNDS && self.sections.len() > 1
+        // A list of children has made rounds of its own, and a run is made in one slice.
+        let is_settled = matches!(
+            self.sections[..],
+            [] | [Section::List(..) | Section::Run(_)]
+        );
+        take(&mut self.copied) > SLICE && self.rounds < ROUNDS && !is_settled
     }
 
     /// Divides the next few parts into sections. Returns `false` if no part is left.
@@ -179,15 +216,14 @@ impl AnswerDraft {
             let znode = view.tree.get(&wanted.path);
             let len = znode.map_or(0, |it| expected(wanted.content, it, view.tree));
             match wanted.content {
-                Content::Children(details) if len >= LONG_LIST => {
+                _ if wanted.lists() && len >= LONG_LIST => {
                     open = None;
                     self.copied += LOOKUP;
                     if znode.is_some_and(|it| self.request.may_read(checker, &it, view.config)) {
-                        let list = Section::List(Listing::with(details), (*wanted.path).into());
-                        self.sections.push(list);
+                        self.sections.extend(Section::of_list(wanted));
                     }
                 }
-                _ if !self.request.fits_run(wanted, len) => {
+                _ if !self.request.fits_run(wanted) => {
                     open = None;
                     self.copied += LOOKUP;
                 }
@@ -215,10 +251,26 @@ impl AnswerDraft {
         for section in self.sections {
             match section {
                 Section::List(listing, _) => drafted.lists.put(listing),
+                Section::Recursive(listing, path, _) => {
+                    drafted.recursive.entry(path).or_default().0.push(*listing);
+                }
+                Section::Ephemerals(listing) => drafted.ephemerals = Some(*listing),
                 Section::Run(run) => drafted.runs.push(run),
             }
         }
         drafted
+    }
+}
+
+impl Section {
+    /// Begins the section for a read that lists znodes.
+    fn of_list(wanted: &Wanted<'_>) -> Option<Self> {
+        let path = String::from(&*wanted.path);
+        match wanted.content {
+            Content::Children(details) => Some(Self::List(Listing::with(details), path)),
+            Content::Descendants(most) => Some(Self::Recursive(Box::default(), path, most)),
+            Content::Data | Content::Metadata => None,
+        }
     }
 }
 
@@ -234,13 +286,12 @@ impl Request {
             || matches!(wanted.op, OpCode::GetData | OpCode::GetChildren)
     }
 
-    /// Whether a part of this expected length is short, and has no effect but its result and its watch.
-    fn fits_run(&self, wanted: &Wanted<'_>, len: usize) -> bool {
+    /// Whether a part has no effect but its result and its watch.
+    fn fits_run(&self, wanted: &Wanted<'_>) -> bool {
         // ClickHouse's parts may read what the server tells about itself.
         let is_about_server =
             self.speaks == SpokenDialect::Keeper && wanted.path.starts_with("/keeper/");
-        let is_long = wanted.content == Content::Descendants && len >= LONG_LIST;
-        self.op == OpCode::MultiRead && !is_about_server && !is_long
+        self.op == OpCode::MultiRead && !is_about_server
     }
 }
 
@@ -250,7 +301,10 @@ fn expected(content: Content, znode: Znode<'_>, tree: &Tree) -> usize {
         Content::Data => znode.data_len(),
         Content::Children(None) => expected_of_children(znode),
         Content::Children(Some(details)) => expected_of_details(znode, details, tree),
-        Content::Descendants => znode.descendant_count() * LIST_ENTRY,
+        Content::Descendants(_) => {
+            let each = LIST_ENTRY.max(tree.longest_path());
+            znode.descendant_count().saturating_mul(each)
+        }
         Content::Metadata => 0,
     }
 }
@@ -275,6 +329,13 @@ impl Drafted {
         let is_same =
             |it: &Request| Arc::ptr_eq(&it.ids, caller.ids) && it.speaks == *caller.speaks;
         self.request.as_ref().is_none_or(is_same)
+    }
+
+    /// Returns the next recursive list for this path. The list stays here, so that the shell frees its rest.
+    pub(super) fn next_recursive(&mut self, path: &str) -> Option<&mut RecursiveListing> {
+        let (listings, taken) = self.recursive.get_mut(path)?;
+        *taken += 1;
+        listings.get_mut(*taken - 1)
     }
 
     /// Takes the runs, if these were made for this multiRead.

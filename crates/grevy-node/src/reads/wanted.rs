@@ -22,7 +22,8 @@ pub(super) enum Content {
     Data,
     /// A list of the children: of all names, or with details.
     Children(Option<Details>),
-    Descendants,
+    /// A recursive list of at most so many paths.
+    Descendants(usize),
 }
 
 impl<'r> Wanted<'r> {
@@ -44,8 +45,8 @@ impl<'r> Wanted<'r> {
             OpCode::ListWithStatAndData => ListWithStatAndData::decode(reader).map(of_list),
             OpCode::ListRecursive => Recursive::decode(reader).map(|it| Self {
                 op,
+                content: Content::Descendants(it.limit()),
                 path: it.path,
-                content: Content::Descendants,
             }),
             _ => return None,
         };
@@ -54,7 +55,7 @@ impl<'r> Wanted<'r> {
 
     /// Whether the read goes through children.
     pub fn lists(&self) -> bool {
-        matches!(self.content, Content::Children(_) | Content::Descendants)
+        matches!(self.content, Content::Children(_) | Content::Descendants(_))
     }
 
     /// Decodes the next part of a multiRead; `None` at the end, and at a malformed part.

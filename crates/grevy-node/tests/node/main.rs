@@ -23,6 +23,7 @@ mod local_sessions;
 mod long_data;
 mod looking_back;
 mod many_sessions;
+mod many_watches;
 mod moved;
 mod narrow_links;
 mod observer_master;

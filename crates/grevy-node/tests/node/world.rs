@@ -483,6 +483,18 @@ impl World {
         slices
     }
 
+    /// Sets a slice of the watches in a request that is yet to be sent. Returns whether there was such a slice.
+    pub fn restore_watches_ahead(
+        &self,
+        client: ClientId,
+        op: OpCode,
+        record: &impl Encode,
+    ) -> bool {
+        let frame = unsent_frame(op, record);
+        let restore = |conn: &mut Connection| conn.restore_watches_ahead(&frame, self.view());
+        self.clients.with(client, restore).expect("it is connected")
+    }
+
     /// Copies the children of these znodes, and lends them to the connection.
     pub fn lend_listings(&self, client: ClientId, parents: &[String]) {
         let copy = |path: &String| {

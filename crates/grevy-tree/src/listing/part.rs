@@ -1,5 +1,6 @@
 //! The copy of some children, encoded as a list has them.
 
+use super::LOOK;
 use crate::ephemeral_type::EphemeralType;
 use crate::long_data::LongData;
 use crate::znode::Znode;
@@ -12,8 +13,6 @@ use grevy_proto::Encode as _;
 const LEN: usize = size_of::<i32>();
 /// Bytes of a child's metadata in a list.
 const STAT: usize = 68;
-/// Looking at a child takes as long as copying this many bytes.
-const LOOK: usize = 16;
 
 /// Tells whether the client may read a child. Details need that for each child, also for those that a filter leaves out.
 pub type MayRead<'a> = &'a dyn Fn(&Znode<'_>) -> bool;

@@ -153,13 +153,19 @@ pub(crate) fn set(tree: &mut Tree, path: &str, len: usize) {
     apply(tree, &Txn::SetData(set));
 }
 
-fn may_read(znode: &Znode<'_>) -> bool {
+pub(crate) fn may_read(znode: &Znode<'_>) -> bool {
     znode.acl()[0].perms & perms::READ != 0
 }
 
 fn allow(tree: &mut Tree, path: &str, perms: i32) {
     let (path, acl, version) = (path.into(), vec![Acl { perms, ..Acl::OPEN }], 1);
     apply(tree, &Txn::SetAcl(SetAclTxn { path, acl, version }));
+}
+
+/// Lets nobody read a znode that everybody may read, and the other way round.
+pub(crate) fn toggle_permission(tree: &mut Tree, path: &str) {
+    let is_readable = tree.get(path).is_some_and(|znode| may_read(&znode));
+    allow(tree, path, if is_readable { 0 } else { perms::READ });
 }
 
 fn joined(pieces: &[ListPiece]) -> Vec<u8> {

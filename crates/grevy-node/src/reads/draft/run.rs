@@ -61,7 +61,7 @@ impl Run {
         while let Some(Wanted { path, content, .. }) = Wanted::next_part(&mut ahead, view.config) {
             let reach = match content {
                 Content::Children(Some(_)) => Reach::Children,
-                Content::Descendants => Reach::Descendants,
+                Content::Descendants(_) => Reach::Descendants,
                 Content::Children(None) | Content::Data | Content::Metadata => Reach::Znode,
             };
             witness.add(view.tree, &path, reach);

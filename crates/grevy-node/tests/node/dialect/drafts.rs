@@ -1,7 +1,8 @@
-//! Answers to multiReads that are drafted in slices, in both dialects.
+//! Answers that are drafted in slices: to multiReads in both dialects, to getEphemerals and to recursive lists.
 
 use super::long_lists::{with_details, with_long_list};
 use super::*;
+use grevy_proto::request::PathOnly;
 use proptest::collection::vec as several;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -214,4 +215,74 @@ fn drafting_stops_at_the_limit_also_if_recursive_lists_tell_nothing() {
     let slices = world.draft(client, op, &request);
     assert!((4..=6).contains(&slices), "{slices} slices");
     assert_eq!(outcome(&mut world, client, op, &request), ErrorCode::Ok);
+}
+
+/// Returns a world in which a ClickHouse owns 6,000 ephemeral znodes below `/a/0` to `/a/9`, and has read its replies.
+fn with_large_subtree(output_limit: usize) -> (World, ClientId) {
+    let (mut world, client) = world_with(output_limit, true);
+    create(&mut world, &["/a"]);
+    for parent in 0..10 {
+        create(&mut world, &[&format!("/a/{parent}")]);
+        (0..600).for_each(|it| _ = world.create(client, &format!("/a/{parent}/{it:050}"), 1));
+        world.sync();
+        world.frames(client);
+    }
+    (world, client)
+}
+
+/// Drafts an answer while znodes come, go and are hidden, and compares it with a fresh one. Returns the answer's code.
+fn compare_draft(output_limit: usize, op: OpCode, request: &impl Encode) -> ErrorCode {
+    let (mut world, client) = with_large_subtree(output_limit);
+    let (writer, _) = world.connect();
+    let mut draft = world.begin_draft(client, op, request, FORCED).unwrap();
+    for slice in 0..4 {
+        let goes_on = world.draft_slice(&mut draft);
+        assert!(goes_on || slice > 0, "one slice has made the whole draft");
+        let path = |number: usize| format!("/a/{slice}/{number:050}");
+        change(&mut world, writer, (2, &path(7)));
+        change(&mut world, writer, (0, &path(300)));
+        change(&mut world, client, (5, &format!("/a/{slice}/new~")));
+    }
+    let expected = ask(&mut world, client, op, request);
+    world.lend_draft(client, draft);
+    let found = ask(&mut world, client, op, request);
+    assert!(found.err == expected.err && found.body == expected.body);
+    found.err
+}
+
+#[test]
+fn a_drafted_list_of_ephemeral_znodes_equals_one_from_the_last_state() {
+    for prefix in ["/", "/a/2"] {
+        let request = PathOnly {
+            path: prefix.into(),
+        };
+        let code = compare_draft(32 << 20, OpCode::GetEphemerals, &request);
+        assert_eq!(code, ErrorCode::Ok);
+    }
+}
+
+#[test]
+fn a_drafted_recursive_list_equals_one_from_the_last_state_also_at_its_limits() {
+    for (output_limit, limit, expected) in [
+        (32 << 20, -1, ErrorCode::Ok),
+        (500_000, 4000, ErrorCode::Ok),
+        (500_000, -1, ErrorCode::BadArguments),
+    ] {
+        let (op, path) = (OpCode::ListRecursive, "/a".into());
+        let list = Recursive { path, limit };
+        assert_eq!(compare_draft(output_limit, op, &list), expected);
+        let parts = gets("/a", 1).and(op, &list).and(op, &list);
+        compare_draft(2 * output_limit, OpCode::MultiRead, &parts);
+    }
+}
+
+#[test]
+fn a_drafted_list_of_ephemeral_znodes_serves_no_other_prefix() {
+    let (mut world, client) = with_large_subtree(32 << 20);
+    let op = OpCode::GetEphemerals;
+    let [all, none] = ["/a", "/b"].map(|path| PathOnly { path: path.into() });
+    let mut draft = world.begin_draft(client, op, &all, FORCED).unwrap();
+    while world.draft_slice(&mut draft) {}
+    world.lend_draft(client, draft);
+    assert_eq!(ask(&mut world, client, op, &none).body, [0; 4]);
 }

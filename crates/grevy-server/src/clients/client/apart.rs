@@ -229,14 +229,17 @@ impl Client {
         }
     }
 
-    /// Handles the first frame. Drafts a very long answer first, in slices, so that writes go on.
+    /// Handles the first frame. Sets very many watches in slices, and drafts a very long answer first, so that writes go on.
     fn handle_long<'b>(&self, bytes: &'b [u8], since: Time) -> Asked<'b> {
         let handle = |spent| self.handle_frames(bytes, since, Most::OneLong { spent });
+        let began = self.shared.clock.time();
         let mut asked = handle(Duration::ZERO);
+        while asked.is_sliced {
+            asked = handle(self.shared.clock.time() - began);
+        }
         let Some(mut draft) = asked.draft.take() else {
             return asked;
         };
-        let began = self.shared.clock.time();
         let mut make_slice = || {
             let (tree, _long) = self.shared.tree.read_long();
             draft.advance(self.view(began, &tree))

@@ -281,6 +281,10 @@ impl<'b> Frames<'_, 'b> {
             return Some(Next::Later);
         }
         if self.is_apart() {
+            self.asked.is_sliced = self.wire.conn.restore_watches_ahead(frame, self.view);
+            if self.asked.is_sliced {
+                return Some(Next::LongRead);
+            }
             // The room that was taken above has the expected length.
             let draft = self.wire.conn.begin_draft(frame, self.wire.room, self.view);
             self.asked.draft = draft.map(Box::new);
@@ -436,6 +440,8 @@ pub(super) struct Asked<'b> {
     look_back: Option<Ask>,
     /// The draft of the next request's very long answer, which is to be made first.
     pub(super) draft: Option<Box<AnswerDraft>>,
+    /// Whether a slice of the next request is done. The request must come again for the next one.
+    pub(super) is_sliced: bool,
     pub(super) next: Next,
 }
 
