@@ -9,6 +9,7 @@
 //!
 //! Other events may happen between any two steps.
 
+mod answer_drafts;
 mod between;
 mod connections;
 mod drafts;

@@ -71,7 +71,7 @@ fn ensembles_hold() {
 }
 
 #[test]
-fn drafted_writes_hold() {
+fn drafted_writes_and_answers_hold() {
     let draw = |seed| Options {
         draft_time: 10_000,
         ..Options::draw(seed)
@@ -80,6 +80,7 @@ fn drafted_writes_hold() {
     assert_done(
         &total,
         &[
+            "answers from drafts",
             "drafts adopted",
             "drafts void",
             "drafts for learners adopted",

@@ -1,5 +1,6 @@
 //! Tasks of clients' connections, like `Serve` in the server.
 
+use super::answer_drafts::AnswerDrafting;
 use super::drafts::Drafting;
 use super::starved::Unread;
 use super::{Run, Server, Task};
@@ -30,6 +31,7 @@ pub struct Socket {
     connect: Option<Connect>,
     pub(super) requests: Vec<Request<'static>>,
     pub(super) drafting: Option<Box<Drafting>>,
+    answer: AnswerDrafting,
     /// Whether [`Task::Submit`] is scheduled.
     submitting: bool,
     draining: bool,
@@ -92,6 +94,7 @@ impl Server {
                 connect: None,
                 requests: Vec::new(),
                 drafting: None,
+                answer: AnswerDrafting::default(),
                 submitting: false,
                 draining: false,
                 rewriter: Rewriter::default(),
@@ -208,7 +211,7 @@ impl Server {
         let bytes = std::mem::take(&mut socket.unhandled);
         let mut rest = &bytes[..];
         let mut too_long = false;
-        let mut look_back = None;
+        let (mut look_back, mut pause) = (None, None);
         {
             let mut connections = run.connections.borrow_mut();
             let Some(connection) = connections.get_mut(&client) else {
@@ -237,6 +240,11 @@ impl Server {
                         break;
                     }
                 };
+                pause = (socket.answer).advance(ctx, &mut self.random, connection, frame, view);
+                if pause.is_some() {
+                    rest = before;
+                    break;
+                }
                 let session = connection.session();
                 hear(ctx, self.incarnation, link, connection, frame, now.time);
                 if bug == Some(Bug::ReadBeforeOwnWrite)
@@ -259,7 +267,9 @@ impl Server {
                     }
                     _ => frame,
                 };
-                match connection.handle_frame(frame, view) {
+                let action = connection.handle_frame(frame, view);
+                connection.lend_draft(None);
+                match action {
                     Action::None => {}
                     Action::Submit(request) => socket.requests.push(request.into_owned()),
                     Action::Connect(mut ask) => {
@@ -278,6 +288,9 @@ impl Server {
         }
         let handled = bytes.len() - rest.len();
         socket.unhandled = rest.to_vec();
+        if let Some(pause) = pause {
+            self.schedule(ctx, pause, Task::Socket(link));
+        }
         if let Some(ask) = look_back {
             self.log_look_back(ctx, ask);
         }
