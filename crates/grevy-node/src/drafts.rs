@@ -69,6 +69,20 @@ impl Request<'_> {
         }
     }
 
+    /// Counts the znodes that this request may change without naming them. Each ephemeral znode may have a parent of its own.
+    pub fn unnamed_znodes(&self, tree: &Tree) -> usize {
+        match self.op {
+            OpCode::CloseSession => 2 * tree.ephemerals_count_of(self.session),
+            OpCode::DialectMulti => effort::removed_below(&self.record, tree),
+            _ => 0,
+        }
+    }
+
+    /// Gets the memory for this request's draft ahead, and with that shortens [`Request::draft`]. Needs neither the node nor the tree.
+    pub fn make_room(&self, draft: &mut Draft, unnamed_znodes: usize) {
+        draft.make_room(&self.write(), unnamed_znodes);
+    }
+
     /// Decides this request in the draft that was begun for it. Does not need the node.
     pub fn draft(&self, draft: &mut Draft, tree: &Tree, config: &NodeConfig) {
         draft.decide(tree, &self.write(), &config.prepare, &self.ids);

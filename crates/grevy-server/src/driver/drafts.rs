@@ -53,6 +53,8 @@ impl Driver {
     }
 
     fn decide_apart(&self, request: &Request<'_>, draft: &mut Draft) {
+        let unnamed = request.unnamed_znodes(&self.tree.read_long().0);
+        request.make_room(draft, unnamed);
         let decide = || {
             let (tree, _long) = self.tree.read_long();
             request.draft(draft, &tree, &self.node_config);

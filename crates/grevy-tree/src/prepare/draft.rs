@@ -1,11 +1,11 @@
 //! Decides a long write ahead of its turn, while other writes go on.
 //!
 //! A [`Draft`] needs only the tree. Meanwhile, [`Pending`] notes what other writes change. If the draft has looked at
-//! none of these znodes, deciding the write again would give the same result. [`Pending::adopt`] then only fills in the zxid
+//! none of these znodes before their change, deciding the write again would give the same result. [`Pending::adopt`] then only fills in the zxid
 //! and the time. Any doubt makes the draft void, and the write is decided as usual.
 
 use super::pending::{Hashed, Pending, is_quota};
-use super::{Context, PrepareConfig, Preparer, WriteRequest};
+use super::{Context, PrepareConfig, Preparer, WriteRequest, multi};
 use crate::digest::{self, metadata_change};
 use crate::tree::Tree;
 use alloc::vec::Vec;
@@ -13,12 +13,14 @@ use core::cell::RefCell;
 use foldhash::fast::FixedState;
 use grevy_proto::txn::{TxnDigest, TxnHeader};
 use grevy_proto::{Encode, ErrorCode, Id, OpCode, SessionId, StatPersisted, Xid, Zxid};
-use hashbrown::HashSet;
+use hashbrown::HashMap;
 
 /// Stands for the zxid that a draft does not know yet. No transaction gets this one.
 pub(super) const UNKNOWN: Zxid = Zxid(i64::MAX - 1);
 /// Most znodes that others may change beside a draft. Small in tests, so that they reach the limit.
 const MOST_CHANGES: usize = if cfg!(test) { 8 } else { 1 << 14 };
+/// Most znodes for which room is made ahead. A request with more may well be refused early.
+const MOST_ROOM: usize = 100_000;
 
 /// A write that is decided from the tree alone. Begins with [`Pending::begin_draft`].
 pub struct Draft {
@@ -28,6 +30,8 @@ pub struct Draft {
     /// The draft's changes. After the adoption, the tables that these have replaced.
     own: Pending,
     decided: Option<Decided>,
+    /// Whether `own` may have records.
+    is_used: bool,
     is_adopted: bool,
 }
 
@@ -40,6 +44,8 @@ struct Decided {
     digest_change: i64,
     /// The hashes of the paths that were looked up.
     seen: Vec<u32>,
+    /// The last transaction in the tree at that time.
+    base: Zxid,
 }
 
 /// The transaction of an adopted draft.
@@ -64,10 +70,10 @@ pub(super) struct Seen {
 pub(super) struct Meanwhile {
     /// The session and number of the draft's request.
     request: (SessionId, Xid),
-    /// The hashes of the changed paths.
-    hashes: HashSet<u32, FixedState>,
-    /// Whether the draft's session owns one of the changed znodes.
-    has_own_ephemeral: bool,
+    /// The last transaction for each hash of a changed path.
+    hashes: HashMap<u32, Zxid, FixedState>,
+    /// The last transaction that has changed a znode which the draft's session owns afterwards.
+    own_ephemeral: Zxid,
 }
 
 /// Puts the zxid and the time into the znodes of a draft.
@@ -91,10 +97,10 @@ impl Pending {
     ) -> Option<Draft> {
         let mut meanwhile = Meanwhile {
             request,
-            hashes: HashSet::with_hasher(FixedState::with_seed(tree.config().hash_seed)),
-            has_own_ephemeral: false,
+            hashes: HashMap::with_hasher(FixedState::with_seed(tree.config().hash_seed)),
+            own_ephemeral: Zxid::ZERO,
         };
-        let note = |(at, owner)| meanwhile.note(at, owner);
+        let note = |(at, zxid, owner)| meanwhile.note(at, zxid, owner);
         let has_room = self.unapplied(tree).all(note);
         self.meanwhile = Some(meanwhile).filter(|_| has_room);
         has_room.then(|| Draft {
@@ -102,6 +108,7 @@ impl Pending {
             ephemeral_state,
             own: Self::default(),
             decided: None,
+            is_used: false,
             is_adopted: false,
         })
     }
@@ -157,6 +164,16 @@ impl Draft {
         self.is_adopted
     }
 
+    /// Has the system hand out the memory for the request's changes, which would be a quarter of the time for [`Draft::decide`].
+    /// Needs no tree, and only affects speed. `unnamed`: number of znodes that the request changes without naming them.
+    pub fn make_room(&mut self, request: &WriteRequest<'_>, unnamed: usize) {
+        let named = match request.op {
+            OpCode::Multi => multi::expected_znodes(request.record),
+            _ => 0,
+        };
+        self.own.make_room((named + unnamed).min(MOST_ROOM));
+    }
+
     /// Decides the request for which the draft was begun. `tree` must be the leader's, at any time since then.
     pub fn decide(
         &mut self,
@@ -165,7 +182,9 @@ impl Draft {
         config: &PrepareConfig,
         ids: &[Id],
     ) {
-        (self.own, self.decided) = (Pending::default(), None);
+        if core::mem::replace(&mut self.is_used, true) {
+            (self.own, self.decided) = (Pending::default(), None);
+        }
         // These operations need the members of the ensemble, or the time.
         let needs_more = matches!(request.op, OpCode::Reconfig | OpCode::DeleteContainer);
         if needs_more || tree.is_half_applied() {
@@ -194,6 +213,7 @@ impl Draft {
                 body,
                 digest_change: self.own.digest(tree).wrapping_sub(tree.digest()),
                 seen: seen.hashes,
+                base: tree.last_zxid(),
             });
         }
     }
@@ -218,19 +238,24 @@ impl Seen {
 }
 
 impl Meanwhile {
-    /// Notes a change of a znode, with its owner afterwards. Returns `false` if no draft can be trusted any more.
-    pub(super) fn note(&mut self, at: Hashed<'_>, owner: Option<SessionId>) -> bool {
-        self.has_own_ephemeral |= owner == Some(self.request.0);
-        self.hashes.insert(at.hash());
+    /// Notes a change of a znode by the transaction `zxid`, with its owner afterwards. Returns `false` if no draft can be trusted any more.
+    pub(super) fn note(&mut self, at: Hashed<'_>, zxid: Zxid, owner: Option<SessionId>) -> bool {
+        if owner == Some(self.request.0) {
+            self.own_ephemeral = self.own_ephemeral.max(zxid);
+        }
+        let last = self.hashes.entry(at.hash()).or_default();
+        *last = zxid.max(*last);
         // A new quota may cover znodes of the draft.
         !is_quota(at.path()) && self.hashes.len() <= MOST_CHANGES
     }
 
     /// Whether the changes may lead to another result.
     fn affects(&self, decided: &Decided) -> bool {
+        let is_unseen = |zxid: &Zxid| *zxid > decided.base;
+        let has_changed = |hash| self.hashes.get(hash).is_some_and(is_unseen);
         // The end of a session also deletes znodes that the draft could not know.
-        decided.op == OpCode::CloseSession && self.has_own_ephemeral
-            || decided.seen.iter().any(|hash| self.hashes.contains(hash))
+        decided.op == OpCode::CloseSession && is_unseen(&self.own_ephemeral)
+            || decided.seen.iter().any(has_changed)
     }
 }
 

@@ -39,19 +39,14 @@ impl Preparer<'_> {
                 next.push(op);
             }
             let is_last = next.len() < AT_ONCE;
-            let needs_parent =
-                |op: &&MultiOp<'_>| !matches!(op, MultiOp::SetData(_) | MultiOp::Check(_));
-            let parents = || parents_of(next.iter().filter(needs_parent).map(MultiOp::path));
             if txns.is_empty() {
-                // The other operations are mostly as long as the first ones, and have as many parents.
-                let each = (record.len() - reader.rest().len()) / next.len().max(1);
-                let count = record.len().div_ceil(each.max(SHORTEST));
-                txns.reserve_exact(count);
-                self.expect_znodes(count + count * parents().count() / AT_ONCE);
+                let (parts, parents) = extrapolate(&next, record, reader);
+                txns.reserve_exact(parts);
+                self.expect_znodes(parts + parents);
             }
             let paths = next.iter().map(|op| op.path().as_bytes());
             self.pending.warm(self.tree, paths);
-            self.pending.warm(self.tree, parents());
+            self.pending.warm(self.tree, changed_parents(&next));
             for op in next.drain(..) {
                 if failed {
                     txns.push(Txn::Error(ErrorCode::RuntimeInconsistency.wire()));
@@ -95,6 +90,37 @@ impl Preparer<'_> {
             MultiOp::Read(..) => Err(ErrorCode::MarshallingError),
         }
     }
+}
+
+/// Estimates the number of znodes that a multi changes.
+pub(super) fn expected_znodes(record: &[u8]) -> usize {
+    let mut reader = Reader::new(record);
+    let first = MultiOps::new(&mut reader)
+        .take(AT_ONCE)
+        .map_while(Result::ok);
+    let first: Vec<_> = first.collect();
+    let (parts, parents) = extrapolate(&first, record, reader);
+    match first.iter().all(|op| matches!(op, MultiOp::Check(_))) {
+        true => 0,
+        false => parts + parents,
+    }
+}
+
+/// Estimates the number of a multi's operations, and of the parents that these change. The other operations
+/// mostly resemble the `first` ones. `behind`: the rest of the record.
+fn extrapolate(first: &[MultiOp<'_>], record: &[u8], behind: Reader<'_>) -> (usize, usize) {
+    let each = (record.len() - behind.rest().len()) / first.len().max(1);
+    let parts = record.len().div_ceil(each.max(SHORTEST));
+    match first.len() {
+        AT_ONCE => (parts, parts * changed_parents(first).count() / AT_ONCE),
+        _ => (parts, 0),
+    }
+}
+
+/// Returns the paths of the parents that these operations change.
+fn changed_parents<'a>(ops: &'a [MultiOp<'_>]) -> impl Iterator<Item = &'a [u8]> {
+    let moves_child = |op: &&MultiOp<'_>| !matches!(op, MultiOp::SetData(_) | MultiOp::Check(_));
+    parents_of(ops.iter().filter(moves_child).map(MultiOp::path))
 }
 
 /// Checks for mistakes that invalidate the whole request rather than one operation. Source:

@@ -22,7 +22,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use grevy_proto::txn::{DIGEST_VERSION, TxnDigest};
 use grevy_proto::{Acl, SessionId, StatPersisted, Zxid};
-use records::{KEPT, Record, Records};
+use records::{KEPT, MOST_KEPT, Record, Records};
 
 /// The leader's view of the tree after all proposed transactions. Has a record of each znode that a
 /// proposed transaction changes, and of some that recently applied ones changed. By default,
@@ -152,7 +152,7 @@ impl Pending {
             && written.zxid <= zxid
         {
             self.order.pop_front();
-            if written.must_settle || self.records.len() > KEPT {
+            if written.must_settle || self.records.len() > MOST_KEPT {
                 self.settle(written);
             }
         }
@@ -175,7 +175,7 @@ impl Pending {
         if record.zxid != written.zxid {
             return;
         }
-        if record.is_quota || record.has_long_path() || self.records.len() > KEPT {
+        if record.is_quota || record.has_long_path() || self.records.len() > MOST_KEPT {
             return self.remove(place);
         }
         if let Some(znode) = &mut self.records[place].znode {
@@ -241,6 +241,12 @@ impl Pending {
     pub(super) fn reserve(&mut self, records: usize) {
         self.records.reserve(records + KEPT / 16);
         self.order.reserve(records + KEPT / 16);
+    }
+
+    /// Like [`Pending::reserve`], and also writes to that memory once.
+    pub(super) fn make_room(&mut self, records: usize) {
+        self.reserve(records);
+        self.records.touch_room();
     }
 
     pub(super) fn begin(&mut self, tree: &Tree) {
@@ -319,7 +325,7 @@ impl Pending {
             };
         }
         let session = owner(tree.config(), znode.as_ref());
-        self.meanwhile.take_if(|it| !it.note(at, session));
+        self.meanwhile.take_if(|it| !it.note(at, zxid, session));
         let found = self.records.find(at.hash, at.path);
         let place = found.unwrap_or_else(|| self.add(at));
         let record = &mut self.records[place];
@@ -378,11 +384,13 @@ impl Pending {
     }
 
     fn add(&mut self, at: Hashed<'_>) -> u32 {
-        // No record of a draft is settled, so a search would be in vain.
-        if self.applied > Zxid::ZERO
+        // No record of a draft is settled, so a search would be in vain. The second removal shrinks the table after a long write.
+        let mut removals = if self.applied > Zxid::ZERO { 2 } else { 0 };
+        while removals > 0
             && let Some(place) = self.records.surplus(self.applied)
         {
             self.remove(place);
+            removals -= 1;
         }
         self.records.add(at.hash, at.path)
     }

@@ -5,21 +5,21 @@ use crate::prefetch::prefetch;
 use crate::prepare::draft::Stamp;
 use crate::tree::Tree;
 use core::mem::swap;
-use grevy_proto::SessionId;
+use grevy_proto::{SessionId, Zxid};
 
 /// Number of records by which later ones are asked for ahead.
 const AHEAD: usize = 8;
 
 impl Pending {
-    /// The znodes with changes that are not applied, each with its future owner. Some may come twice.
+    /// The znodes with changes that are not applied, each with its last transaction and its future owner. Some may come twice.
     pub(in crate::prepare) fn unapplied<'a>(
         &'a self,
         tree: &'a Tree,
-    ) -> impl Iterator<Item = (Hashed<'a>, Option<SessionId>)> {
+    ) -> impl Iterator<Item = (Hashed<'a>, Zxid, Option<SessionId>)> {
         self.order.iter().map(|written| {
             let record = &self.records[written.place];
             let at = Hashed::new(tree, record.path());
-            (at, owner(tree.config(), record.znode.as_ref()))
+            (at, record.zxid, owner(tree.config(), record.znode.as_ref()))
         })
     }
 

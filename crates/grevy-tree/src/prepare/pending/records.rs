@@ -17,6 +17,8 @@ pub(super) const KEPT: usize = match () {
     () if cfg!(debug_assertions) => 64,
     () => 1 << 15,
 };
+/// Largest number of settled records. Up to here, later writes remove those of a long one, so that nobody waits for all removals.
+pub(super) const MOST_KEPT: usize = 4 * KEPT;
 /// Number of records to examine when looking for one to remove.
 const TRIES: usize = 8;
 /// Longest path whose record and memory are kept, in bytes.
@@ -55,6 +57,16 @@ pub(super) struct Record {
 }
 
 impl Record {
+    fn vacant() -> Self {
+        Self {
+            path: SmallVec::new(),
+            hash: 0,
+            is_quota: false,
+            zxid: VACANT,
+            znode: None,
+        }
+    }
+
     pub(super) fn path(&self) -> &str {
         // The bytes were copied from a string.
         str::from_utf8(&self.path).unwrap_or_default()
@@ -74,7 +86,7 @@ impl Records {
 
     /// Whether the table has grown far beyond the records that are kept, as for the end of a large session.
     pub(super) fn is_oversized(&self) -> bool {
-        self.records.capacity() > 4 * KEPT
+        self.records.capacity() > MOST_KEPT
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Record> {
@@ -116,13 +128,7 @@ impl Records {
     /// Adds a record for a path that has none, and returns its place.
     pub(super) fn add(&mut self, hash: u32, path: &str) -> u32 {
         let place = self.vacant.pop().unwrap_or_else(|| {
-            self.records.push(Record {
-                path: SmallVec::new(),
-                hash,
-                is_quota: false,
-                zxid: VACANT,
-                znode: None,
-            });
+            self.records.push(Record::vacant());
             self.records.len() as u32 - 1
         });
         let record = &mut self[place];
@@ -141,6 +147,13 @@ impl Records {
         let records = &self.records;
         let rehash = |place: &u32| spread(records[*place as usize].hash);
         self.index.reserve(more, rehash);
+    }
+
+    /// Writes to the room for further records, so that the system hands out its memory now.
+    pub(super) fn touch_room(&mut self) {
+        let (len, room) = (self.records.len(), self.records.capacity());
+        self.records.resize_with(room, Record::vacant);
+        core::hint::black_box(&mut self.records).truncate(len);
     }
 
     /// If the table is full, returns a record that can be removed: one that `settled` or an earlier

@@ -17,6 +17,7 @@ impl Leader {
     fn draft(&self, draft: &mut Draft, request: &Parsed) {
         let (op, record) = (request.op, &request.record);
         let write = WriteRequest { op, record };
+        draft.make_room(&write, 1);
         draft.decide(&self.tree, &write, &self.config, &request.ids);
     }
 
@@ -159,7 +160,7 @@ fn drafts_are_adopted_beside_changes_of_other_znodes() {
 }
 
 #[test]
-fn drafts_are_void_beside_changes_of_znodes_that_they_have_read() {
+fn drafts_are_void_if_znodes_change_after_they_were_read() {
     for (request, other) in [
         ("multi check /a/x v=0", "setData /a/x"),
         ("multi check /a/y", "create /a/y"),
@@ -173,6 +174,9 @@ fn drafts_are_void_beside_changes_of_znodes_that_they_have_read() {
             !is_adopted(filled, request, other),
             "{request} beside {other}"
         );
+        // These drafts begin before the other write, and read the tree after that is proposed or applied.
+        let later = |applies| compare(filled, &[(any(other), applies), (any(request), 1)], 2);
+        assert_eq!([0, 1].map(later), [0, 1], "{request} after {other}");
     }
 }
 

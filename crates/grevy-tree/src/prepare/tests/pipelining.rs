@@ -36,6 +36,20 @@ fn long_paths_are_not_kept() {
 }
 
 #[test]
+fn later_writes_remove_the_records_of_a_long_one() {
+    let mut leader = Leader::new();
+    let creates: Vec<_> = (0..30).map(|it| format!("create /{it}")).collect();
+    leader.propose(&format!("multi {}", creates.join(" + ")));
+    leader.apply_all();
+    assert_eq!(leader.pending.kept(), 16);
+    for number in 0..30 {
+        leader.propose(&format!("setData /{number}"));
+        leader.apply_all();
+    }
+    assert!(leader.pending.kept() < 8, "{}", leader.pending.kept());
+}
+
+#[test]
 fn access_control_lists_still_hold_once_applied() {
     let mut leader = Leader::new();
     leader.propose("create /a acl=1:world:anyone");
