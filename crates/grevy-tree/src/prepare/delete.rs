@@ -1,7 +1,6 @@
 //! Prepares delete and deleteContainer, and removes znodes for all operations.
 
 use super::doomed::{Doomed, Entry};
-use super::pending::Hashed;
 use super::{Preparer, next_version, parent_of};
 use crate::ephemeral_type::EphemeralType;
 use crate::warm::AT_ONCE;
@@ -23,7 +22,7 @@ impl Preparer<'_> {
         if znode.child_count() > 0 {
             return Err(ErrorCode::NotEmpty);
         }
-        self.remove(path);
+        self.remove_found(path, znode.digest(), znode.data_len());
         Ok(Txn::Delete(DeleteTxn {
             path: request.path.clone(),
             container: false,
@@ -61,20 +60,24 @@ impl Preparer<'_> {
         if !is_due {
             return Err(ErrorCode::BadVersion);
         }
-        self.remove(path);
+        self.remove_found(path, znode.digest(), znode.data_len());
         Ok(Txn::Delete(DeleteTxn {
             path: request.path.clone(),
             container: true,
         }))
     }
 
-    /// Records that the znode is deleted, and updates its parent.
+    /// Records that the znode is deleted, if it exists, and updates its parent.
     pub(super) fn remove(&mut self, path: &str) {
-        self.count_children(above(path), -1, None);
-        let at = self.at(path);
-        if let Some(znode) = self.look(at) {
-            self.remove_alone(at, znode.digest(), znode.data_len());
+        if let Some(znode) = self.look(self.at(path)) {
+            self.remove_found(path, znode.digest(), znode.data_len());
         }
+    }
+
+    /// Like [`Preparer::remove`] for a znode with this digest and so many bytes of data.
+    fn remove_found(&mut self, path: &str, digest: u32, data_len: usize) {
+        self.count_children(above(path), -1, None);
+        self.remove_alone(path, digest, data_len);
     }
 
     /// Like [`Preparer::remove`] for each of many znodes without children. Takes less time if siblings follow each other.
@@ -102,14 +105,14 @@ impl Preparer<'_> {
 
     fn remove_each(&mut self, list: &Doomed, znodes: &[Entry]) {
         for znode in znodes {
-            self.remove_alone(self.at(list.path(znode)), znode.digest, znode.data_len);
+            self.remove_alone(list.path(znode), znode.digest, znode.data_len);
         }
     }
 
     /// Records that a znode is deleted, and leaves its parent as it is.
-    fn remove_alone(&mut self, at: Hashed<'_>, digest: u32, data_len: usize) {
-        self.write(at, digest, None);
-        self.add_usage(at.path(), -(data_len as i64), -1);
+    fn remove_alone(&mut self, path: &str, digest: u32, data_len: usize) {
+        self.write(self.at(path), digest, None);
+        self.add_usage(path, -(data_len as i64), -1);
     }
 }
 

@@ -9,6 +9,7 @@ use super::pending::View;
 use super::{Preparer, validate};
 use crate::ephemeral_type::EphemeralType;
 use crate::tree::TreeConfig;
+use crate::warm::AT_ONCE;
 use crate::znode::Znode;
 use alloc::borrow::Cow;
 use alloc::collections::BTreeSet;
@@ -50,7 +51,15 @@ impl Preparer<'_> {
             // Each would look at all records otherwise.
             self.pending.sort();
         }
-        for (at, part) in parts.into_iter().enumerate() {
+        self.expect_znodes(count);
+        let mut parts = parts.into_iter();
+        for at in 0..count {
+            if at % AT_ONCE == 0 && count > 1 {
+                let next = parts.as_slice().iter().take(AT_ONCE);
+                let paths = next.map(|part| part.path().as_bytes());
+                self.pending.warm(self.tree, paths);
+            }
+            let Some(part) = parts.next() else { break };
             if let Err(code) = self.dialect_part(part, &mut txns) {
                 self.pending.roll_back(self.tree);
                 failed = Some((at, code));
