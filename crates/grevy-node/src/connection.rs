@@ -433,7 +433,12 @@ impl Connection {
             self.answer_read(op, header.xid, reader, view.now, view);
             return Action::None;
         }
-        self.handle_in_turn(session, header, op, frame, reader, view)
+        let action = self.handle_in_turn(session, header, op, frame, reader, view);
+        debug_assert!(
+            self.restoring.is_none() || matches!(action, Action::Later),
+            "a setWatches is begun and not finished"
+        );
+        action
     }
 
     /// Whether nothing stands between a read and its answer. The most frequent reads then skip all further checks.

@@ -15,7 +15,7 @@ pub(crate) struct Ephemerals {
 /// The ephemeral znodes of one session.
 #[derive(Default)]
 struct Owned {
-    /// Empty while the ids are [set aside](Ephemerals::set_aside).
+    /// Their ids; none while these are [set aside](Ephemerals::set_aside).
     ids: BTreeSet<u32>,
     sizes: Sizes,
 }
@@ -26,7 +26,7 @@ pub(crate) struct Sizes {
     pub count: usize,
     /// The length of their paths in UTF-16 units.
     pub paths_len: usize,
-    /// The same for the paths that are [`long`].
+    /// That length for the paths that are [`long`].
     pub long_paths_len: usize,
     /// The names in their paths beyond the [usual depth](crate::tree::USUAL_DEPTH).
     pub deep_levels: usize,

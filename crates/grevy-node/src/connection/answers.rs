@@ -105,7 +105,16 @@ impl Connection {
             _ => reader,
         };
         let before = self.output.len();
-        let (mut caller, drafted) = self.caller();
+        let mut caller = reads::Caller {
+            id: self.id,
+            session: self.session().unwrap_or(SessionId::NONE),
+            ids: &self.ids,
+            output: self.output.tail(),
+            stats: &mut self.stats,
+            speaks: &mut self.speaks,
+            looked_at: 0,
+        };
+        let drafted = self.drafted.as_deref_mut();
         let (code, gap) = reads::answer_with_gap(&mut caller, drafted, op, xid, reader, view);
         if let Some(gap) = gap {
             self.output.fill(gap);
@@ -128,21 +137,6 @@ impl Connection {
                 notebook.note(answered, named_path(op, record));
             }
         }
-    }
-
-    /// Returns the parts of the connection that the answer to a read needs.
-    #[inline]
-    pub(super) fn caller(&mut self) -> (reads::Caller<'_>, Option<&mut reads::Drafted>) {
-        let caller = reads::Caller {
-            id: self.id,
-            session: self.session().unwrap_or(SessionId::NONE),
-            ids: &self.ids,
-            output: self.output.tail(),
-            stats: &mut self.stats,
-            speaks: &mut self.speaks,
-            looked_at: 0,
-        };
-        (caller, self.drafted.as_deref_mut())
     }
 
     /// Closes the connection if the client watches too many long paths after a request of `len` bytes.

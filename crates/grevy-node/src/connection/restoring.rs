@@ -1,6 +1,6 @@
 //! A very long setWatches, whose watches the shell may have set in slices before it hands the request in.
 //!
-//! Transactions are applied between the slices. Their events are kept back until all missed events are sent, and come before the reply.
+//! Transactions are applied between the slices. Their events are kept back until all older missed events are sent, and come before the reply.
 //! A client that took the zxid of such an event and lost its connection would otherwise never hear of the rest.
 
 use super::{Connection, OutputBuffer, View, looking_back};
@@ -9,12 +9,15 @@ use crate::watches::Watches;
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use grevy_proto::event::{EventType, encode_notification};
+use grevy_proto::path::above;
 use grevy_proto::request::{RequestHeader, SetWatches2};
 use grevy_proto::{Decode as _, DecodeError, OpCode, Reader, Zxid};
+use grevy_tree::Tree;
 use set_watches::LISTS;
 
 /// Bytes of the request from which on a slice ends: about 2,000 short paths. Few in builds with assertions, so
-/// that tests and simulations meet slices.
+/// that tests meet slices.
 const SLICE: usize = if cfg!(debug_assertions) { 32 } else { 32 << 10 };
 /// The record of a setWatches or a setWatches2 without paths.
 const NO_WATCHES: &[u8] = &[0; size_of::<Zxid>() + LISTS * size_of::<i32>()];
@@ -29,7 +32,7 @@ pub(super) struct Restoring {
     left: [usize; LISTS],
     /// Number of lists whose own length lies before that place.
     begun: usize,
-    /// Frames of events that have come since the first slice.
+    /// Frames of the events that have come since the first slice, and of missed ones that are newer than those.
     pub held: OutputBuffer,
 }
 
@@ -116,9 +119,29 @@ impl Connection {
         let Some(Ok(request)) = self.restoring.as_mut().map(|it| it.next(record, most)) else {
             return false;
         };
-        let before = self.output.len();
-        set_watches::answer(&mut self.caller().0, &request, view);
+        let (before, ids) = (self.output.len(), self.ids.clone());
+        set_watches::restore(self.id, &ids, &request, view, &mut |kind, path| {
+            let held = self.restoring.as_mut().map(|it| &mut it.held);
+            let is_newer = || latest_cause(kind, path, view.tree) > self.told;
+            let out = held.filter(|held| !held.is_empty() && is_newer());
+            let out = out.unwrap_or(&mut self.output).tail();
+            let start = out.len();
+            encode_notification(Zxid(-1), kind, path, out);
+            self.stats.count_events(1, out.len() - start);
+        });
         self.answers.add(before, self.output.len());
         true
     }
+}
+
+/// Returns the last transaction that can have caused a missed event.
+fn latest_cause(kind: EventType, path: &str, tree: &Tree) -> Zxid {
+    let stat = |path| tree.get(path).map(|znode| znode.persisted());
+    let zxid = match kind {
+        EventType::NodeCreated => stat(path).map(|it| it.czxid),
+        EventType::NodeDataChanged => stat(path).map(|it| it.mzxid),
+        EventType::NodeChildrenChanged => stat(path).map(|it| it.pzxid),
+        _ => stat(above(path)).map(|it| it.pzxid),
+    };
+    zxid.unwrap_or(tree.last_zxid())
 }

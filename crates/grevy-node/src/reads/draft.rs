@@ -216,7 +216,7 @@ impl AnswerDraft {
             let znode = view.tree.get(&wanted.path);
             let len = znode.map_or(0, |it| expected(wanted.content, it, view.tree));
             match wanted.content {
-                _ if wanted.lists() && len >= LONG_LIST => {
+                _ if wanted.lists() && len >= LONG_LIST || *op == OpCode::ListRecursive => {
                     open = None;
                     self.copied += LOOKUP;
                     if znode.is_some_and(|it| self.request.may_read(checker, &it, view.config)) {
@@ -301,10 +301,7 @@ fn expected(content: Content, znode: Znode<'_>, tree: &Tree) -> usize {
         Content::Data => znode.data_len(),
         Content::Children(None) => expected_of_children(znode),
         Content::Children(Some(details)) => expected_of_details(znode, details, tree),
-        Content::Descendants(_) => {
-            let each = LIST_ENTRY.max(tree.longest_path());
-            znode.descendant_count().saturating_mul(each)
-        }
+        Content::Descendants(_) => znode.descendant_count() * LIST_ENTRY + znode.child_names_len(),
         Content::Metadata => 0,
     }
 }

@@ -62,7 +62,7 @@ pub(crate) fn of_lists(since: Zxid, lists: [Vec<Cow<'_, str>>; LISTS]) -> SetWat
 
 /// Registers the watches. Events that they missed are sent at once, with the
 /// zxid -1.
-pub(crate) fn answer<W: Watches>(
+pub(super) fn answer<W: Watches>(
     caller: &mut Caller<'_>,
     request: &SetWatches2<'_>,
     view: View<'_, W>,

@@ -98,7 +98,7 @@ proptest! {
 }
 
 #[test]
-fn events_between_slices_come_after_the_missed_ones_and_before_the_reply() {
+fn events_between_slices_come_after_older_missed_ones_and_before_the_reply() {
     let (mut world, writer, client) = world_with(NodeConfig::default());
     let (op, request) = (OpCode::SetWatches2, for_all(world.tree.last_zxid()));
     set(&mut world, writer, 5);
@@ -109,14 +109,31 @@ fn events_between_slices_come_after_the_missed_ones_and_before_the_reply() {
     let xid = world.send(client, op, &request);
     let later = set(&mut world, writer, 1);
     let expected = [
-        changed(4, Zxid(-1)),
         changed(5, Zxid(-1)),
         changed(0, first),
+        changed(4, Zxid(-1)),
         format!("{xid} Ok @{last}"),
         changed(1, later),
     ];
     assert_eq!(world.received(client), expected);
     assert_eq!(world.bytes_expected(client), 0);
+}
+
+#[test]
+fn only_an_older_deletion_is_told_before_an_event_between_slices() {
+    for is_older in [true, false] {
+        let (mut world, writer, client) = world_with(NodeConfig::default());
+        let (op, request) = (OpCode::SetWatches2, for_all(world.tree.last_zxid()));
+        assert!(world.restore_watches_ahead(client, op, &request));
+        if !is_older {
+            world.set(writer, &path(0), b"new");
+        }
+        world.delete(writer, &path(5));
+        set(&mut world, writer, 0);
+        world.send(client, op, &request);
+        let deletion = format!("event 2 {} @{}", path(5), Zxid(-1));
+        assert_eq!(world.received(client)[usize::from(!is_older)], deletion);
+    }
 }
 
 #[test]

@@ -9,7 +9,7 @@ use core::ops::Range;
 
 /// Bytes of a path that are compared as one number.
 const KEY: usize = size_of::<u64>();
-/// Up to this many paths are sorted without such numbers. Few in tests, so that most sorting uses them.
+/// Most paths that are sorted without such numbers. Few in tests, so that most sorting uses them.
 const FEW: usize = if cfg!(test) { 2 } else { 16 };
 
 /// A list of such znodes.

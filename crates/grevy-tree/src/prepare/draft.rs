@@ -164,7 +164,7 @@ impl Draft {
         self.is_adopted
     }
 
-    /// Has the system hand out the memory for the request's changes, which would be a quarter of the time for [`Draft::decide`].
+    /// Gets the memory for the request's changes from the system, so that [`Draft::decide`] need not wait for that.
     /// Needs no tree, and only affects speed. `unnamed`: number of znodes that the request changes without naming them.
     pub fn make_room(&mut self, request: &WriteRequest<'_>, unnamed: usize) {
         let named = match request.op {
