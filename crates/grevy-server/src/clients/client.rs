@@ -272,7 +272,7 @@ impl Wire {
         let Some(tail) = output.only_tail() else {
             return pieces::write(output, &mut self.sent, |it| socket.try_write_vectored(it));
         };
-        let written = socket.try_write(&tail[self.sent..])?;
+        let written = socket.try_write(pieces::share(&tail[self.sent..]))?;
         self.sent += written;
         Ok(written)
     }
