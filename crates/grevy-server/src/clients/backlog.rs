@@ -6,7 +6,8 @@
 //! is disconnected: after ten seconds, or sooner if others need the room. When memory is used up, a moment without progress is enough.
 //!
 //! Before answers use it up, requests for further long answers wait in line. Long answers therefore
-//! stay within the limit, however late a client is disconnected.
+//! stay within the limit, however late a client is disconnected. Only a very long list can exceed the limit. Its *excess* keeps
+//! further long answers waiting, but shortens no client's time for a pause.
 //!
 //! Long data of znodes are sent from the tree's memory. Their readers share the count, because a write may leave the
 //! old data to them. The count of a client that stops reading is waived until such a write.
@@ -42,6 +43,8 @@ const MUCH_FOR_ALL: usize = 32 << 20;
 const WIDEST: usize = 12 << 20;
 /// Answers with this many bytes or more have the same place in line, so that none waits for many rounds of others.
 const LAST: usize = 1 << 20;
+/// Bytes of one client's output beyond which the rest is an excess, unless the limit is raised. Events end a connection before that.
+const USUAL: usize = 32 << 20;
 /// Fewer bytes than this are not counted: most connections hold them only for a moment.
 const SMALL: usize = 16 << 10;
 /// Time without progress after which a client counts as not reading.
@@ -66,7 +69,9 @@ pub struct Backlog {
     bytes: AtomicUsize,
     /// Bytes of output, and of answers that are still to be made.
     output: AtomicUsize,
-    /// Connections that have a part of these.
+    /// The [excess](Backlog::excess_of) among these bytes.
+    excess: AtomicUsize,
+    /// Connections that have output or expect some.
     with_output: AtomicUsize,
     /// Bytes of shared output, counted for each connection. They take time to send, but hardly any memory.
     shared: AtomicUsize,
@@ -109,6 +114,7 @@ impl Backlog {
             room: AtomicUsize::new(limit),
             bytes: AtomicUsize::new(0),
             output: AtomicUsize::new(0),
+            excess: AtomicUsize::new(0),
             with_output: AtomicUsize::new(0),
             shared: AtomicUsize::new(0),
             connections: AtomicUsize::new(0),
@@ -276,12 +282,27 @@ impl Backlog {
 
     /// Whether there is so much output that long answers wait in line.
     fn is_full(&self) -> bool {
-        self.output.load(Ordering::Relaxed) > self.room() / 4 * 3
+        self.output.load(Ordering::Relaxed) > self.full()
     }
 
-    /// Whether memory is used up, and not because of unfinished requests.
+    fn full(&self) -> usize {
+        self.room() / 4 * 3
+    }
+
+    /// Whether memory is used up, and not because of unfinished requests or a few very long answers.
     pub(super) fn has_too_much_output(&self) -> bool {
-        self.exceeds(self.limit) && self.output.load(Ordering::Relaxed) > self.limit
+        self.exceeds(self.limit) && self.usual_output() > self.limit
+    }
+
+    /// The bytes of all output without its excess.
+    fn usual_output(&self) -> usize {
+        let [output, excess] = [&self.output, &self.excess].map(|it| it.load(Ordering::Relaxed));
+        output.saturating_sub(excess)
+    }
+
+    /// Returns the part of one client's output for which the line has kept no room.
+    fn excess_of(&self, output: usize) -> usize {
+        output.saturating_sub(USUAL.max(self.limit / 4))
     }
 
     /// Whether clients take up more than the lines for long answers and long requests admit together.
@@ -358,6 +379,11 @@ impl Held {
         let before = self.bytes();
         let output = (self.output + self.expected, new.0 + new.1);
         recount(&backlog.output, &backlog.with_output, output);
+        let [old, excess] = [self.output, new.0].map(|bytes| backlog.excess_of(bytes));
+        if excess != old {
+            let more = excess.wrapping_sub(old);
+            backlog.excess.fetch_add(more, Ordering::Relaxed);
+        }
         (self.output, self.expected) = new;
         self.count(backlog, before);
     }
@@ -440,6 +466,7 @@ impl Held {
         is_served_late: impl FnOnce() -> bool,
     ) -> bool {
         let is_exhausted = backlog.is_exhausted();
+        let is_full = || backlog.usual_output() > backlog.full();
         let patience = match self.output {
             _ if is_exhausted => MOMENT,
             // A request on its way over a network may pause for longer than a moment.
@@ -447,8 +474,11 @@ impl Held {
             0 if backlog.is_nearly_exhausted() => PATIENCE,
             0 => LONG_PATIENCE,
             _ if backlog.has_too_much_output() => MOMENT,
-            _ if backlog.has_line() || backlog.exceeds(backlog.most) => SHORT_PATIENCE,
-            _ if backlog.is_full() || backlog.is_nearly_exhausted() => PATIENCE,
+            _ if backlog.exceeds(backlog.most) => SHORT_PATIENCE,
+            // The client may first have to get memory for a very long answer.
+            output if backlog.has_line() && backlog.excess_of(output) > 0 => PATIENCE,
+            _ if backlog.has_line() => SHORT_PATIENCE,
+            _ if is_full() || backlog.is_nearly_exhausted() => PATIENCE,
             _ => LONG_PATIENCE,
         };
         backlog.is_short()
@@ -486,6 +516,13 @@ mod tests {
 
     fn at(millis: u64) -> Time {
         Time(millis * 1000)
+    }
+
+    /// Spreads output over several clients, so that none has an excess.
+    fn spread(backlog: &Backlog, bytes: usize) -> Vec<Held> {
+        let mut helds = Vec::from_iter((0..bytes / USUAL).map(|_| Held::default()));
+        (helds.iter_mut()).for_each(|held| held.output(backlog, USUAL, 0));
+        helds
     }
 
     #[test]
@@ -607,11 +644,33 @@ mod tests {
     }
 
     #[test]
+    fn readers_may_pause_although_very_long_answers_exceed_the_limit() {
+        let (backlog, mut helds) = (Backlog::new(u64::MAX), <[Held; 3]>::default());
+        for (held, bytes) in helds.iter_mut().zip([LIMIT / 2, LIMIT, LIMIT / 4]) {
+            held.output(&backlog, bytes, 0);
+        }
+        let must_go = |ms| {
+            helds
+                .each_ref()
+                .map(|it| it.is_too_much(&backlog, at(ms), || false))
+        };
+        assert_eq!([9000, 11_000].map(must_go), [[false; 3], [true; 3]]);
+        assert_eq!(backlog.lacks_room(|| LIMIT), Some(LIMIT));
+        backlog.wait(ClientId(1), LIMIT);
+        assert_eq!(
+            [200, 900, 1100].map(must_go),
+            [[false; 3], [false, false, true], [true; 3]]
+        );
+        helds.iter_mut().for_each(|it| it.output(&backlog, 0, 0));
+        let many = spread(&backlog, LIMIT + USUAL);
+        assert!(many[0].is_too_much(&backlog, at(30), || false));
+    }
+
+    #[test]
     fn long_answers_wait_in_line_until_there_is_room() {
         let backlog = Backlog::new(0);
         let must_wait = |bytes| backlog.lacks_room(|| bytes).is_some();
-        let (mut stuck, mut writing) = (Held::default(), Held::default());
-        stuck.output(&backlog, FULL, 0);
+        let (mut stuck, mut writing) = (spread(&backlog, FULL), Held::default());
         // Requests are limited in other ways.
         writing.input(&backlog, SHORT);
         assert!(!must_wait(SHORT));
@@ -619,11 +678,11 @@ mod tests {
         writing.output(&backlog, 0, SMALL + 1);
         assert!(must_wait(SHORT));
         assert!(!must_wait(1 << 20), "one client does not hold up all");
-        assert!(!stuck.is_too_much(&backlog, at(500), || false));
+        assert!(!stuck[0].is_too_much(&backlog, at(500), || false));
         backlog.wait(ClientId(2), SHORT);
         assert_eq!(backlog.let_in(), None);
-        assert!(stuck.is_too_much(&backlog, at(500), || false));
-        stuck.output(&backlog, 0, 0);
+        assert!(stuck[0].is_too_much(&backlog, at(500), || false));
+        stuck.iter_mut().for_each(|it| it.output(&backlog, 0, 0));
         // Nobody overtakes those in line.
         assert!(must_wait(SHORT));
         backlog.wait(ClientId(1), FULL);
@@ -662,7 +721,7 @@ mod tests {
             [reading.may_lag(&backlog, at(millis)), !must_go]
         };
         assert_eq!([10_000, 10_001].map(may_stay), [[true; 2], [false; 2]]);
-        Held::default().output(&backlog, LIMIT, 0);
+        spread(&backlog, LIMIT);
         assert_eq!(may_stay(2000), [false, true]);
         Held::default().input(&backlog, SHORT);
         assert_eq!(may_stay(2000), [false; 2]);
@@ -671,11 +730,11 @@ mod tests {
     #[test]
     fn stalled_writers_do_not_shorten_the_time_of_readers() {
         let backlog = Backlog::new(u64::MAX);
-        let mut reading = Held::default();
-        reading.output(&backlog, SHORT, 0);
+        let reading = &spread(&backlog, SHORT)[0];
         Held::default().input(&backlog, LIMIT);
         assert!(!reading.is_too_much(&backlog, at(500), || false));
-        Held::default().output(&backlog, SHORT + 1, 0);
+        spread(&backlog, SHORT);
+        Held::default().output(&backlog, SMALL + 1, 0);
         assert!(reading.is_too_much(&backlog, at(500), || false));
     }
 
