@@ -7,7 +7,7 @@ use super::notebook::Answered;
 use super::{Action, Connection, OutputBuffer, View};
 use crate::config::NodeConfig;
 use crate::missed::{Ask, Found, PastEvent};
-use crate::reads;
+use crate::reads::set_watches;
 use crate::time::Time;
 use crate::watches::Watches;
 use alloc::borrow::Cow;
@@ -15,7 +15,7 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use grevy_proto::event::{EventType, encode_notification};
+use grevy_proto::event::EventType;
 use grevy_proto::missed::{Missed, MissedEvent, QUESTION};
 use grevy_proto::reply::{ReplyHeader, encode_reply};
 use grevy_proto::request::SetWatches2;
@@ -76,7 +76,7 @@ impl Connection {
         let since = request.standard.relative_zxid;
         let until = view.tree.last_zxid();
         let mut fired = Vec::new();
-        reads::set_watches::restore(self.id, &self.ids, &request, view, &mut |kind, path| {
+        set_watches::restore(self.id, &self.ids, &request, view, &mut |kind, path| {
             fired.push((kind, path.into()));
         });
         if self.limit_long_paths(len, view) {
@@ -188,8 +188,6 @@ impl Connection {
     }
 
     fn append_event(&mut self, zxid: Zxid, kind: EventType, path: &str) {
-        let before = self.output.len();
-        encode_notification(zxid, kind, path, self.output.tail());
-        self.stats.count_events(1, self.output.len() - before);
+        set_watches::append_missed(zxid, kind, path, self.output.tail(), &mut self.stats);
     }
 }

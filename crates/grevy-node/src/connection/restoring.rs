@@ -9,7 +9,7 @@ use crate::watches::Watches;
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use grevy_proto::event::{EventType, encode_notification};
+use grevy_proto::event::EventType;
 use grevy_proto::path::above;
 use grevy_proto::request::{RequestHeader, SetWatches2};
 use grevy_proto::{Decode as _, DecodeError, OpCode, Reader, Zxid};
@@ -125,9 +125,7 @@ impl Connection {
             let is_newer = || latest_cause(kind, path, view.tree) > self.told;
             let out = held.filter(|held| !held.is_empty() && is_newer());
             let out = out.unwrap_or(&mut self.output).tail();
-            let start = out.len();
-            encode_notification(Zxid(-1), kind, path, out);
-            self.stats.count_events(1, out.len() - start);
+            set_watches::append_missed(Zxid(-1), kind, path, out, &mut self.stats);
         });
         self.answers.add(before, self.output.len());
         true

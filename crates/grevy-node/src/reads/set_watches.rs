@@ -1,7 +1,7 @@
 //! Registers the watches that a client had on an earlier connection.
 
 use super::{AT_ONCE, Caller};
-use crate::connection::{ClientId, View};
+use crate::connection::{ClientId, ConnectionStats, View};
 use crate::watches::Watches;
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
@@ -60,25 +60,28 @@ pub(crate) fn of_lists(since: Zxid, lists: [Vec<Cow<'_, str>>; LISTS]) -> SetWat
     }
 }
 
-/// Registers the watches. Events that they missed are sent at once, with the
-/// zxid -1.
+/// Registers the watches. Events that they missed are sent at once, with the zxid -1.
 pub(super) fn answer<W: Watches>(
     caller: &mut Caller<'_>,
     request: &SetWatches2<'_>,
     view: View<'_, W>,
 ) {
-    let Caller {
-        id,
-        ids,
-        output,
-        stats,
-        ..
-    } = caller;
-    restore(*id, ids, request, view, &mut |kind, path| {
-        let before = output.len();
-        encode_notification(Zxid(-1), kind, path, output);
-        stats.count_events(1, output.len() - before);
+    restore(caller.id, caller.ids, request, view, &mut |kind, path| {
+        append_missed(Zxid(-1), kind, path, caller.output, caller.stats);
     });
+}
+
+/// Appends an event that a client has missed, and counts it.
+pub(crate) fn append_missed(
+    zxid: Zxid,
+    kind: EventType,
+    path: &str,
+    out: &mut Vec<u8>,
+    stats: &mut ConnectionStats,
+) {
+    let before = out.len();
+    encode_notification(zxid, kind, path, out);
+    stats.count_events(1, out.len() - before);
 }
 
 /// Registers the watches. Calls `miss` for each event that those which fire once

@@ -30,8 +30,6 @@ pub struct Draft {
     /// The draft's changes. After the adoption, the tables that these have replaced.
     own: Pending,
     decided: Option<Decided>,
-    /// Whether `own` may have records.
-    is_used: bool,
     is_adopted: bool,
 }
 
@@ -108,7 +106,6 @@ impl Pending {
             ephemeral_state,
             own: Self::default(),
             decided: None,
-            is_used: false,
             is_adopted: false,
         })
     }
@@ -182,8 +179,9 @@ impl Draft {
         config: &PrepareConfig,
         ids: &[Id],
     ) {
-        if core::mem::replace(&mut self.is_used, true) {
-            (self.own, self.decided) = (Pending::default(), None);
+        // A first decision keeps the room that was made for it.
+        if self.decided.take().is_some() || !self.own.is_empty() {
+            self.own = Pending::default();
         }
         // These operations need the members of the ensemble, or the time.
         let needs_more = matches!(request.op, OpCode::Reconfig | OpCode::DeleteContainer);

@@ -181,6 +181,16 @@ fn drafts_are_void_if_znodes_change_after_they_were_read() {
 }
 
 #[test]
+fn a_draft_that_is_decided_twice_keeps_nothing_of_the_first_time() {
+    let (mut usual, mut leader, request) = (filled(), filled(), parse("multi create /a/y"));
+    let mut draft = leader.begin(&request).unwrap();
+    (0..2).for_each(|_| leader.draft(&mut draft, &request));
+    assert!(leader.propose_drafted(&request, Some(draft)));
+    usual.propose_parsed(&request);
+    assert_eq!(leader.last_entry(), usual.last_entry());
+}
+
+#[test]
 fn drafts_are_void_near_quotas() {
     let limited = || quota::limited("count=-1,bytes=-1=;countHardLimit=3");
     assert!(is_adopted(
