@@ -19,8 +19,10 @@ const SCOUTS: usize = 10;
 pub(super) struct Trial {
     /// The lowest number of connections that the emptiest server has had.
     least: usize,
-    /// The number of all servers' connections when the last scout could go, and that time.
-    complete: (usize, Instant),
+    /// The numbers of all servers' connections when the last scouts could go. Each may include a question that was just asked.
+    totals: [usize; 3],
+    /// When the last scout could go.
+    sent_at: Instant,
     /// The first sessions that were moved.
     scouts: Vec<SessionId>,
     /// Whether all scouts have survived; `None` until that is known.
@@ -28,10 +30,12 @@ pub(super) struct Trial {
 }
 
 impl Trial {
-    pub fn new(now: Instant, least: usize) -> Self {
+    /// Begins a trial. All servers had `total` connections at the last look, and the emptiest one has `least` now.
+    pub fn new(now: Instant, least: usize, total: usize) -> Self {
         Self {
             least,
-            complete: (0, now),
+            totals: [total; 3],
+            sent_at: now,
             scouts: Vec::new(),
             verdict: None,
         }
@@ -39,18 +43,25 @@ impl Trial {
 
     /// Returns how many clients may go now. The emptiest server has `least` connections, and all have `total`.
     pub fn allow(&mut self, now: Instant, least: usize, total: usize) -> usize {
-        let (expected, since) = self.complete;
-        let (has_waited, are_out) = (now >= since + PATIENCE, self.scouts.len() == SCOUTS);
-        if has_waited && are_out {
+        self.least = self.least.min(least);
+        let gain = least - self.least;
+        let has_waited = now >= self.sent_at + PATIENCE;
+        if has_waited && self.scouts.len() >= SCOUTS {
             self.verdict.get_or_insert(true);
         }
-        self.least = self.least.min(least);
-        match (self.verdict, least - self.least) {
+        // Other clients come and go, so the total is only a hint that the last scout has arrived.
+        let has_arrived = self.scouts.is_empty() || self.totals.iter().any(|it| total >= *it);
+        // A first arrival proves nothing, but is a reason to try further.
+        let has_scouts = self.scouts.len() < SCOUTS * (1 + gain);
+        match (self.verdict, gain) {
             (Some(true), _) => usize::MAX,
-            (_, gain @ PROOF..) => gain.saturating_mul(gain),
-            // Other clients come and go, so the total is only a hint that the last scout has arrived.
-            (None, _) if !are_out && (total >= expected || has_waited) => {
-                self.complete = (total, now);
+            (_, PROOF..) => gain.saturating_mul(gain),
+            (None, _) if has_scouts && (has_arrived || has_waited) => {
+                self.totals = match has_waited {
+                    true => [total; 3],
+                    false => [self.totals[1], self.totals[2], total],
+                };
+                self.sent_at = now;
                 1
             }
             _ => 0,
@@ -59,7 +70,7 @@ impl Trial {
 
     /// Notes the sessions that were moved.
     pub fn sent(&mut self, sessions: &[SessionId]) {
-        let room = SCOUTS - self.scouts.len();
+        let room = 2 * SCOUTS - self.scouts.len();
         self.scouts.extend(sessions.iter().take(room));
     }
 
@@ -84,7 +95,7 @@ mod tests {
     /// Returns a trial whose first client has gone, and the time of that.
     fn begun() -> (Trial, Instant) {
         let start = Instant::now();
-        let mut trial = Trial::new(start, 0);
+        let mut trial = Trial::new(start, 0, 100);
         assert_eq!(trial.allow(start, 0, 100), 1);
         trial.sent(&[SessionId(7)]);
         (trial, start)
@@ -98,6 +109,25 @@ mod tests {
         trial.sent(&[SessionId(8)]);
         trial.look_for_end(|_| true);
         assert_eq!(trial.allow(start + PATIENCE, 0, 99), 1);
+    }
+
+    #[test]
+    fn a_connection_that_was_counted_once_is_not_waited_for() {
+        let (mut trial, start) = begun();
+        assert_eq!(trial.allow(start, 0, 101), 1);
+        trial.sent(&[SessionId(8)]);
+        assert_eq!(trial.allow(start, 0, 99), 0);
+        assert_eq!(trial.allow(start, 0, 100), 1);
+    }
+
+    #[test]
+    fn ten_more_clients_go_one_by_one_after_a_single_arrival() {
+        let (mut trial, start) = begun();
+        for _ in 1..2 * SCOUTS {
+            assert_eq!(trial.allow(start, 1, 100), 1);
+            trial.sent(&[SessionId(8)]);
+        }
+        assert_eq!(trial.allow(start, 1, 100), 0);
     }
 
     #[test]
