@@ -43,7 +43,8 @@ pub use passing::{
 };
 pub use pauses::{counter_runs_out, rolling_restart};
 pub use removal::{
-    WithoutVote, change_half_heard, change_interrupted, leader_removed, vote_given_back,
+    WithoutVote, change_half_heard, change_interrupted, leader_removed, promoted_behind_follower,
+    vote_given_back,
 };
 pub use restore::{Failing, restored_amid_faults, restored_while_running};
 pub use restored::{RestoredFrom, all_restored, backup_and_down, restored_and_down};

@@ -8,10 +8,10 @@ use grevy_sim::scenes::{
     frozen_before_newleader, full_together, heir_that_stands_still, held_lock,
     interrupted_elections, java_learners, lagging, lagging_and_damaged, leader_cut_off,
     leader_removed, lost_for_good, lost_server_returns, member_ran_alone, one_becomes_three,
-    partial_partition, passing_data, restored_amid_faults, restored_and_down, restored_heir,
-    restored_while_running, rolling_restart, stranded_clients, stranded_clients_with, turmoil,
-    two_emptied, two_voters_changed_at_once, unknown_epoch, unreachable_heir, vote_given_back,
-    voters_changed_by_files, with_other_data, wrong_data,
+    partial_partition, passing_data, promoted_behind_follower, restored_amid_faults,
+    restored_and_down, restored_heir, restored_while_running, rolling_restart, stranded_clients,
+    stranded_clients_with, turmoil, two_emptied, two_voters_changed_at_once, unknown_epoch,
+    unreachable_heir, vote_given_back, voters_changed_by_files, with_other_data, wrong_data,
 };
 use grevy_sim::{Bug, Outcome};
 use std::time::Duration;
@@ -363,6 +363,14 @@ fn a_vote_that_is_needed_can_be_given_back() {
 fn an_interrupted_change_leaves_one_configuration() {
     for seed in 1..=SEEDS {
         let outcome = change_interrupted(seed);
+        assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+    }
+}
+
+#[test]
+fn an_observer_behind_a_follower_joins_the_leader_that_needs_its_new_vote() {
+    for seed in 1..=4 * SEEDS {
+        let outcome = promoted_behind_follower(seed);
         assert!(outcome.violations.is_empty(), "{}", outcome.failure());
     }
 }

@@ -642,7 +642,7 @@ impl Peer {
         };
         let advertised = (self.vote.epoch, self.vote.zxid);
         let master = match kind {
-            LearnerKind::Observer if self.common.limits.observer_masters => {
+            LearnerKind::Observer if self.has_observer_masters() && !self.is_counted_by(leader) => {
                 self.next_master(leader)
             }
             _ => None,

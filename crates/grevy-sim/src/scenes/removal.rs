@@ -1,7 +1,8 @@
 //! Scenes in which an ensemble changes: the leader is removed and comes back, or a change is
 //! interrupted.
 
-use super::{options, restart, stop};
+use super::bare::await_service;
+use super::{kill, options, restart, step_until, stop};
 use crate::client::Client;
 use crate::ensemble::Ensemble;
 use crate::operation::Operation;
@@ -10,6 +11,7 @@ use crate::partition::{self, Block};
 use crate::planted::Bug;
 use crate::random::Random;
 use crate::run::{Outcome, play};
+use crate::server::Server;
 use crate::world::{Event, World};
 use grevy_node::Time;
 use grevy_proto::membership::Role;
@@ -160,6 +162,43 @@ pub fn change_interrupted(seed: u64) -> Outcome {
                 false => world.servers[at].kill(&mut world.ctx),
             }
         }
+        world.end();
+    })
+}
+
+/// Gives a vote to an observer that is behind a follower. One voter dies before the commit and stays down, so the
+/// others need the observer. Even seeds kill the leader.
+pub fn promoted_behind_follower(seed: u64) -> Outcome {
+    let mut options = changing(seed, 3);
+    if let Some(ensemble) = &mut options.ensemble {
+        (ensemble.observers, ensemble.masters) = (1, true);
+    }
+    play(options, |world| {
+        let operator = add_operator(world, seed);
+        world.run_for(Duration::from_secs(3));
+        let Some(at) = leader(world) else {
+            return world.ctx.history.violate("L1", "no server leads".into());
+        };
+        let order = Operation::Reconfig {
+            joining: Some(Ensemble::line(3, false)),
+            leaving: None,
+        };
+        ask(world, operator, &order);
+        let dies = (at + seed as usize % 2) % 3;
+        let is_heard = |server: &Server| {
+            let peer = server.node().map(|node| node.peer());
+            server.index != dies && peer.is_some_and(|it| it.members().proposed().is_some())
+        };
+        if step_until(world, PATIENCE, |it| it.servers.iter().any(is_heard)).is_none() {
+            return world
+                .ctx
+                .history
+                .violate("L1", "no change is proposed".into());
+        }
+        kill(world, dies);
+        world.run_for(Duration::from_secs(2));
+        await_service(world, &[dies], Duration::from_secs(1));
+        restart(world, dies);
         world.end();
     })
 }

@@ -99,6 +99,14 @@ impl Peer {
         self.common.limits.observer_masters
     }
 
+    /// Whether `leader` has named this observer among its voters, by a configuration that is not in force here yet.
+    /// The leader may need this server for a quorum, and no follower serves observers before there is one.
+    pub(super) fn is_counted_by(&self, leader: ServerId) -> bool {
+        let past = self.common.pasts.get(&leader);
+        let voters = past.and_then(|past| past.origin.voters.as_ref());
+        voters.is_some_and(|voters| voters.contains(self.common.me))
+    }
+
     /// Returns the next follower for an observer to try, in random order; `None`: the leader
     /// itself, after all of them. The server that was lost last comes late, and behind it those that seem dead.
     /// Source: `QuorumPeer.findLearnerMaster`.
@@ -131,6 +139,9 @@ impl Peer {
         let waits = learner.is_unanswered() || learner.waits_for(master);
         if !waits || master == learner.leader {
             return None;
+        }
+        if self.is_counted_by(learner.leader) {
+            return Some(self.found_at);
         }
         if self.unconfirmed.contains(&master) {
             return Some(self.found_at + tick / 4);
