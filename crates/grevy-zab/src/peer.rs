@@ -647,6 +647,10 @@ impl Peer {
             }
             _ => None,
         };
+        if master.is_none() {
+            // A failure at the leader itself is followed by a pause.
+            self.masters.clear();
+        }
         let (emptied, common) = (self.emptied, &mut self.common);
         let learner = Learner::new(leader, master, advertised, kind, emptied, common);
         self.role = Role::Learning(learner);
