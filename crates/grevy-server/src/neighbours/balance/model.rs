@@ -126,7 +126,8 @@ impl Clients for Server<'_> {
         let mut clients = world.clients.borrow_mut();
         let sessions = (0..).map(SessionId).zip(clients.iter_mut());
         let chosen = sessions.filter(|(session, client)| {
-            client.server == Some(id) && client.accepted_ms < before_ms && may(*session)
+            let is_old = client.accepted_ms < before_ms.min(world.ms);
+            client.server == Some(id) && is_old && may(*session)
         });
         let moved = chosen.take(count).map(|(session, client)| {
             *client = Client {
@@ -179,4 +180,11 @@ fn a_client_that_knows_one_server_is_moved_once() {
     let world = World::new(Library::Pinned, [100, 50, 0], 1, 1).run(1200);
     let most = world.clients.borrow().iter().map(|it| it.moves).max();
     assert_eq!(most, Some(1));
+}
+
+#[test]
+fn later_clients_stay_if_nobody_knows_the_emptiest_server() {
+    let mut world = World::new(Library::Pinned, [100, 50, 0], 0, 1);
+    world.clients.get_mut()[0].accepted_ms = 300_000;
+    assert_eq!(world.run(600).clients.borrow()[0].moves, 0);
 }

@@ -14,6 +14,9 @@ const STEP: Duration = Duration::from_secs(1);
 const CALM: Duration = Duration::from_secs(8);
 /// A share of the connections may move in each step: one of so many.
 const SLOWNESS: usize = 30;
+/// Time after the first move, in ms, for which new connections may move, too. Other servers send some here by chance.
+/// Later ones stay, because the ensemble never gets even if no client knows the emptiest server.
+const LATE_MS: i64 = 60_000;
 /// Most sessions to remember because they were moved.
 const MOST_MOVED: usize = 100_000;
 
@@ -97,9 +100,11 @@ impl Plan {
             self.stop();
             return 0;
         }
+        // One connection more than at the last look may be a passing one.
+        let lasting = total - usize::from(total > earlier);
         let trial = self
             .trial
-            .get_or_insert_with(|| Trial::new(now, least, earlier.min(total)));
+            .get_or_insert_with(|| Trial::new(now, least, lasting));
         let allowed = trial.allow(now, least, total);
         excess.min((own / SLOWNESS).max(1)).min(allowed)
     }
@@ -113,16 +118,11 @@ impl Plan {
         if self.moving_since.is_none() {
             info!("other servers have fewer clients; some move there (grevy.balanceClients)");
         }
-        // Clients that came later go last, because another server may have moved them here.
         let since = *self.moving_since.get_or_insert(clients.wall_ms());
         if self.moved.len() > MOST_MOVED {
             self.moved.clear();
         }
-        let close = |before_ms| clients.close(count, before_ms, |it| !self.moved.contains(&it));
-        let mut closed = close(since);
-        if closed.is_empty() {
-            closed = close(i64::MAX);
-        }
+        let closed = clients.close(count, since + LATE_MS, |it| !self.moved.contains(&it));
         self.moved.extend(&closed);
         if let Some(trial) = &mut self.trial {
             trial.sent(&closed);

@@ -30,7 +30,7 @@ pub(super) struct Trial {
 }
 
 impl Trial {
-    /// Begins a trial. All servers had `total` connections at the last look, and the emptiest one has `least` now.
+    /// Begins a trial. The emptiest server has `least` connections, and all have at least `total` that last.
     pub fn new(now: Instant, least: usize, total: usize) -> Self {
         Self {
             least,
