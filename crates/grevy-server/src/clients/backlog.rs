@@ -7,7 +7,7 @@
 //!
 //! Before answers use it up, requests for further long answers wait in line. Long answers therefore
 //! stay within the limit, however late a client is disconnected. Only a very long list can exceed the limit. Its *excess* keeps
-//! further long answers waiting, but shortens no client's time for a pause.
+//! further long answers waiting. Pauses get shorter only when the excess threatens the server's memory.
 //!
 //! Long data of znodes are sent from the tree's memory. Their readers share the count, because a write may leave the
 //! old data to them. The count of a client that stops reading is waived until such a write.

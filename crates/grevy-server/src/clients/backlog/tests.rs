@@ -157,6 +157,16 @@ fn readers_may_pause_although_very_long_answers_exceed_the_limit() {
 }
 
 #[test]
+fn a_very_long_answer_shortens_pauses_on_a_small_machine() {
+    let (backlog, mut held) = (Backlog::new(1 << 30), Held::default());
+    for (mib, ms) in [(90, 10_000), (100, 1000), (200, 300), (230, 20)] {
+        held.output(&backlog, mib << 20, 0);
+        let must_go = [ms, ms + 1].map(|ms| held.is_too_much(&backlog, at(ms), || false));
+        assert_eq!(must_go, [false, true], "{mib} MiB");
+    }
+}
+
+#[test]
 fn long_answers_wait_in_line_until_there_is_room() {
     let backlog = Backlog::new(0);
     let must_wait = |bytes| backlog.lacks_room(|| bytes).is_some();
