@@ -6,7 +6,7 @@ use super::{Leader, Mode, Phase};
 use crate::common::{Common, RoleEnded};
 use crate::learner::who_heals;
 use crate::output::LinkId;
-use crate::past::{Holds, Past, differ};
+use crate::past::{Holds, Past, Written, differ};
 use crate::time::Time;
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -163,12 +163,13 @@ impl Leader {
     }
 
     /// Whether only its promise keeps a voter from following. Elections may have failed after it had `accepted` their epochs.
-    /// Servers with a later history, or another one, must stay out.
+    /// Servers with a later history must stay out, and so must those with another one that does not make way.
     fn locks_out(&self, common: &Common, server: ServerId, accepted: Epoch) -> bool {
         let is_behind = |past: &Past| {
             let is_whole = past.run != 0 && past.holds != Holds::Remains;
+            let makes_way = past.holds != Holds::Data && common.written == Written::Data;
             is_whole
-                && !differ(past.origin.number, common.number)
+                && (makes_way || !differ(past.origin.number, common.number))
                 && past.epoch < i64::from(self.epoch.0)
         };
         self.mode == Mode::Leads

@@ -1,12 +1,13 @@
 use crate::leader::synchronise::tests::established;
 use crate::output::{LinkId, Output};
+use crate::past::{Holds, Past};
 use crate::testing::{
     at, elected, introduce, introduce_from, introduce_grevy, outputs, save, warnings,
 };
 use crate::time::Time;
 use core::time::Duration;
-use grevy_proto::Epoch;
 use grevy_proto::quorum::Packet;
+use grevy_proto::{Epoch, ServerId};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -120,6 +121,24 @@ fn the_next_epoch_is_one_that_all_members_can_follow() {
             _ => None,
         });
         assert_eq!(told, Some(expected), "{server} {accepted:?}");
+    }
+}
+
+#[test]
+fn a_leader_takes_a_later_epoch_for_a_voter_whose_other_history_makes_way() {
+    for (holds, steps_down) in [
+        (Holds::Sessions, true),
+        (Holds::Traces, true),
+        (Holds::Data, false),
+    ] {
+        let mut peer = established(0);
+        let mut past = Past::default();
+        (past.holds, past.epoch, past.run) = (holds, 2, 7);
+        (past.origin.number, peer.common.number) = (98, 99);
+        peer.common.pasts.insert(ServerId(3), past);
+        introduce_grevy(&mut peer, Time(0), LinkId(10), 3, 11);
+        peer.handle_timeout(Time(0) + peer.common.timing.tick);
+        assert_eq!(!peer.leads(), steps_down, "{holds:?}");
     }
 }
 
