@@ -459,6 +459,10 @@ impl Connection {
         reader: Reader<'f>,
         view: View<'_, W>,
     ) -> Action<'f> {
+        // All events of a transaction go by the same identities.
+        if matches!(op, Some(OpCode::Auth | OpCode::Sasl)) && view.tree.is_half_applied() {
+            return self.put_off();
+        }
         if op == Some(OpCode::Auth) {
             return self.handle_auth(header.xid, reader, view.config);
         }
@@ -475,15 +479,13 @@ impl Connection {
             return Action::None;
         }
         if view.tree.is_half_applied() && !self.may_go_between(op, reader, view.tree) {
-            self.stats.received -= 1;
-            return Action::Later;
+            return self.put_off();
         }
         if op == Some(OpCode::SetWatches2)
             && let Some(request) = looking_back::parse(reader.rest(), view.config)
         {
             if self.wait_for_answers() {
-                self.stats.received -= 1;
-                return Action::Later;
+                return self.put_off();
             }
             return self.look_back(header.xid, request, frame.len(), view);
         }
@@ -550,6 +552,12 @@ impl Connection {
                 confirmation.map_or(Action::None, Action::Submit)
             }
         }
+    }
+
+    /// Leaves a frame unhandled. The shell hands it in again.
+    fn put_off(&mut self) -> Action<'static> {
+        self.stats.received -= 1;
+        Action::Later
     }
 
     /// Whether a request can be handled while the tree has only a part of a transaction: it does not

@@ -3,7 +3,8 @@
 use crate::world::World;
 use grevy_node::{ClientId, CloseReason, NodeConfig};
 use grevy_proto::request::Auth;
-use grevy_proto::{Encode, ErrorCode, OpCode, Zxid};
+use grevy_proto::txn::{Txn, TxnHeader};
+use grevy_proto::{Encode, ErrorCode, OpCode, Xid, Zxid};
 
 /// A client with SASL finds out that this server has none.
 #[test]
@@ -42,6 +43,33 @@ fn authenticate(world: &mut World, client: ClientId, len: usize) -> ErrorCode {
     };
     world.send(client, OpCode::Auth, &packet);
     world.frames(client)[0].err
+}
+
+/// The transaction's events may have been withheld already, and a read behind the login would show the state before it.
+#[test]
+fn a_login_waits_for_the_end_of_a_half_applied_transaction() {
+    let mut world = World::new();
+    let (client, session) = world.connect();
+    let header = TxnHeader {
+        session,
+        cxid: Xid(1),
+        zxid: Zxid(world.tree.last_zxid().0 + 1),
+        time: 0,
+        op: -1,
+    };
+    let mut progress = Default::default();
+    (world.tree).apply_slice(&header, &Txn::Error(-101), &mut progress, 1, &mut |_| {});
+    let packet = Auth {
+        kind: 0,
+        scheme: "digest".into(),
+        auth: Some(b"ann:secret"),
+    };
+    world.send(client, OpCode::Auth, &packet);
+    assert!(world.frames(client).is_empty());
+    world.tree.finish(&header);
+    let (_, frame) = world.later.pop().unwrap();
+    world.frame(client, &frame);
+    assert_eq!(world.frames(client)[0].err, ErrorCode::Ok);
 }
 
 #[test]
