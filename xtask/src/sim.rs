@@ -1,18 +1,21 @@
 //! `cargo xtask sim`: runs the simulation with many seeds, or one seed in detail.
 
 use grevy_sim::counts::Counts;
+use grevy_sim::scenes::Scene;
 use grevy_sim::{Bug, Options, Outcome};
 use grevy_sim_recipes::Recipe;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 const USAGE: &str = "\
-usage: cargo xtask sim [--turmoil | --recipes [--recipe NAME]] [--minutes N | --seeds N]
-                       [--from SEED] [--bug NAME] [--keep-going]
-       cargo xtask sim [--turmoil | --recipes [--recipe NAME]] --seed SEED [--trace] [--bug NAME]
+usage: cargo xtask sim [KIND] [--minutes N | --seeds N] [--from SEED] [--bug NAME] [--keep-going]
+       cargo xtask sim [KIND] --seed SEED [--trace] [--bug NAME]
+KIND:  --turmoil | --scenes [--scene NAME] | --recipes [--recipe NAME]
 
 Runs the simulation with one seed after another, until the time is up or a run fails.
   --turmoil      aim many faults at single steps of elections
+  --scenes       play the scenes, one for each seed
+  --scene NAME   play only the scenes whose names begin like this
   --recipes      simulate recipes and servers, instead of servers alone
   --recipe NAME  simulate one recipe, such as Lock; all in turn if not given
   --minutes N    run for N minutes; 1 if not given
@@ -37,6 +40,7 @@ struct Args {
 enum Kind {
     Servers(Option<Bug>),
     Turmoil(Option<Bug>),
+    Scenes(Vec<Scene>),
     Recipes(Option<Recipe>, Option<grevy_sim_recipes::Bug>),
 }
 
@@ -79,6 +83,17 @@ impl Kind {
                 let mut report = Report::from(grevy_sim::scenes::turmoil(seed, *bug, print));
                 // The text ends with the command that repeats the run.
                 report.failure += " --turmoil";
+                report
+            }
+            Self::Scenes(scenes) => {
+                let (name, outcome) = Scene::run_one_of(scenes, seed, print);
+                let mut report = Report::from(outcome);
+                report.failure += &format!(" --scene {name}");
+                // Scenes check by themselves that their story has happened, and many need few requests.
+                report.void = None;
+                for broken in &mut report.broken {
+                    *broken = format!("{name}: {broken}");
+                }
                 report
             }
             Self::Recipes(recipe, bug) => {
@@ -133,6 +148,7 @@ pub fn main(args: Vec<String>) -> ExitCode {
 
 fn parse(args: &[String]) -> Result<Args, String> {
     let (mut turmoil, mut recipes, mut recipe, mut bug) = (false, false, None, None);
+    let (mut scenes, mut scene) = (false, None);
     let mut parsed = Args {
         kind: Kind::Servers(None),
         minutes: 1.0,
@@ -159,17 +175,24 @@ fn parse(args: &[String]) -> Result<Args, String> {
             "--trace" => parsed.trace = true,
             "--keep-going" => parsed.keep_going = true,
             "--turmoil" => turmoil = true,
+            "--scenes" => scenes = true,
+            "--scene" => scene = Some(value()?),
             "--recipes" => recipes = true,
             "--recipe" => recipe = Some(value()?),
             "--bug" => bug = Some(value()?),
             _ => return Err(format!("unknown argument {arg}")),
         }
     }
-    parsed.kind = match (turmoil, recipes || recipe.is_some()) {
-        (true, true) => return Err("--turmoil runs no recipes; leave one option out".to_owned()),
-        (true, false) => Kind::Turmoil(bug_of(bug)?),
-        (false, true) => recipes_of(recipe, bug)?,
-        (false, false) => Kind::Servers(bug_of(bug)?),
+    let (scenes, recipes) = (scenes || scene.is_some(), recipes || recipe.is_some());
+    parsed.kind = match (turmoil, scenes, recipes) {
+        (false, false, false) => Kind::Servers(bug_of(bug)?),
+        (true, false, false) => Kind::Turmoil(bug_of(bug)?),
+        (false, true, false) if bug.is_some() => {
+            return Err("only tests plant bugs in scenes; leave --bug out".to_owned());
+        }
+        (false, true, false) => scenes_of(scene.map_or("", String::as_str))?,
+        (false, false, true) => recipes_of(recipe, bug)?,
+        _ => return Err("choose only one of --turmoil, --scenes and --recipes".to_owned()),
     };
     Ok(parsed)
 }
@@ -178,6 +201,15 @@ fn bug_of(name: Option<&String>) -> Result<Option<Bug>, String> {
     let names = || Bug::ALL.iter().map(|bug| bug.name());
     name.map(|name| Bug::parse(name).ok_or_else(|| none_of(name, names())))
         .transpose()
+}
+
+fn scenes_of(prefix: &str) -> Result<Kind, String> {
+    let names = || Scene::named("").into_iter().map(|it| it.name.to_owned());
+    let scenes = Scene::named(prefix);
+    match scenes.is_empty() {
+        true => Err(none_of(prefix, names())),
+        false => Ok(Kind::Scenes(scenes)),
+    }
 }
 
 fn recipes_of(recipe: Option<&String>, bug: Option<&String>) -> Result<Kind, String> {

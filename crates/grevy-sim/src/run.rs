@@ -5,6 +5,7 @@ use crate::counts::Counts;
 use crate::history::Violation;
 use crate::options::Options;
 use crate::world::World;
+use std::cell::Cell;
 use std::panic::AssertUnwindSafe;
 
 /// Result of a run.
@@ -47,8 +48,22 @@ pub fn run(options: Options) -> Outcome {
     play(options, World::run)
 }
 
+thread_local! {
+    /// Whether this thread's runs print their events, whatever their options say.
+    static PRINTS: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Runs a scene that draws its own options. `print`: all events go to standard error.
+pub(crate) fn with_trace(print: bool, scene: impl FnOnce() -> Outcome) -> Outcome {
+    PRINTS.set(print);
+    let outcome = scene();
+    PRINTS.set(false);
+    outcome
+}
+
 /// Runs a scene in a world with these options, and judges it.
-pub fn play(options: Options, scene: impl FnOnce(&mut World)) -> Outcome {
+pub fn play(mut options: Options, scene: impl FnOnce(&mut World)) -> Outcome {
+    options.print |= PRINTS.get();
     let mut world = World::new(options.clone());
     let outcome = std::panic::catch_unwind(AssertUnwindSafe(|| scene(&mut world)));
     let history = &mut world.ctx.history;

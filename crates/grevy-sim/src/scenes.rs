@@ -4,6 +4,7 @@
 mod aside;
 mod bare;
 mod by_files;
+mod catalogue;
 mod cut_off;
 mod dying;
 mod growth;
@@ -29,6 +30,7 @@ mod wrong_data;
 pub use aside::{lagging, with_other_data};
 pub use bare::{Absence, bare_quorum, frozen_before_newleader};
 pub use by_files::{two_voters_changed_at_once, voters_changed_by_files};
+pub use catalogue::Scene;
 pub use cut_off::leader_cut_off;
 pub use dying::{Trouble, dying_clients};
 pub use growth::{Order, emptied_after_growth, emptied_and_down, one_becomes_three, two_emptied};

@@ -1,5 +1,5 @@
 //! P24: at most one server leads in an epoch. P26: a new leader's history has everything that was
-//! committed before.
+//! committed in earlier epochs.
 
 use crate::world::Context;
 use grevy_node::Node;
@@ -38,7 +38,11 @@ pub fn serves(ctx: &mut Context, server: usize, node: &Node, applied: Zxid) {
         return;
     }
     ctx.counts.check("P26");
-    let last = ctx.history.last();
+    // A leader that was frozen may read its quorum's acknowledgements only after a later leader has begun.
+    let epoch = node.peer().epoch();
+    let mut committed = ctx.history.committed.iter().rev().map(|it| it.zxid);
+    let last = committed.find(|zxid| Zxid(*zxid).epoch() <= epoch);
+    let last = last.unwrap_or(ctx.history.base);
     if applied.0 < last {
         let what = format!("s{server} leads with a history that ends at {applied}, not {last:x}");
         ctx.history.violate("P26", what);

@@ -3,6 +3,7 @@
 use super::options;
 use super::removal::leader;
 use super::routes::hop_from;
+use super::stranded::REST;
 use crate::checkers::punctual;
 use crate::partition::{self, Block};
 use crate::planted::Bug;
@@ -66,7 +67,9 @@ pub fn dying_clients(seed: u64, trouble: Trouble, bug: Option<Bug>) -> Outcome {
     play(options, |world| {
         world.ctx.network.calm_down();
         world.run_for(Duration::from_secs(2));
-        world.clients.iter_mut().for_each(|it| it.quiet = true);
+        for client in &mut world.clients {
+            (client.quiet, client.longest_rest) = (true, REST);
+        }
         world.run_for(Duration::from_secs(1));
         let Some(leader) = leader(world) else {
             return world.ctx.history.violate("L1", "no server leads".into());

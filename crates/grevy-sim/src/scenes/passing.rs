@@ -7,7 +7,7 @@
 use super::growth::{await_service, growing, leader, wake_clients};
 use super::restored::INCOMPLETE;
 use super::turmoil::shake;
-use super::{restart, stop};
+use super::{restart, step_until, stop};
 use crate::checkers::{check_by, p17};
 use crate::operation::{CreateCall, CreateOp, Operation};
 use crate::partition::{self, Block};
@@ -105,7 +105,7 @@ pub fn held_lock(seed: u64) -> Outcome {
         begin(world);
         let holder = 0;
         world.clients[holder].order(&mut world.ctx, create(LOCK, 1));
-        world.run_for(Duration::from_millis(500));
+        await_lock(world, true);
         let session = world.clients[holder].session();
         (1..3).for_each(|server| stop(world, server));
         (1..3).for_each(|server| restart(world, server));
@@ -114,7 +114,11 @@ pub fn held_lock(seed: u64) -> Outcome {
         for _ in 0..400 {
             world.run_for(Duration::from_millis(10));
             let is_free = |server: usize| !world.servers[server].has_znode(LOCK);
-            if world.clients[holder].session() == session && leader(world).is_some_and(is_free) {
+            // The client may take too long to come back.
+            let has_expired =
+                (world.ctx.history.expired.iter()).any(|it| Some(it.session) == session);
+            let lives = world.clients[holder].session() == session && !has_expired;
+            if lives && leader(world).is_some_and(is_free) {
                 let what = "a lock is free although its session is alive".into();
                 return world.ctx.history.violate("P19", what);
             }
@@ -126,7 +130,7 @@ pub fn held_lock(seed: u64) -> Outcome {
         let path = LOCK.to_owned();
         let delete = Operation::Delete { path, version: -1 };
         world.clients[holder].order(&mut world.ctx, delete);
-        world.run_for(Duration::from_millis(500));
+        await_lock(world, false);
         // A server that was refused is judged anew when it starts.
         stop(world, OLD);
         restart(world, OLD);
@@ -263,6 +267,17 @@ fn begin(world: &mut World) {
         let what = "the new servers have no leader".into();
         world.ctx.history.violate("L1", what);
     }
+}
+
+/// Runs until both new servers have the lock's znode, or (`exists` is false) neither has it.
+fn await_lock(world: &mut World, exists: bool) {
+    let is_so = |it: &World| {
+        it.servers[1..]
+            .iter()
+            .all(|it| it.has_znode(LOCK) == exists)
+    };
+    step_until(world, Duration::from_secs(10), is_so);
+    world.run_for(Duration::from_millis(500));
 }
 
 /// Has each client create two znodes, one of them ephemeral, and delete them.

@@ -174,6 +174,7 @@ pub fn promoted_behind_follower(seed: u64) -> Outcome {
         (ensemble.observers, ensemble.masters) = (1, true);
     }
     play(options, |world| {
+        world.ctx.network.calm_down();
         let operator = add_operator(world, seed);
         world.run_for(Duration::from_secs(3));
         let Some(at) = leader(world) else {

@@ -52,6 +52,8 @@ pub fn deaf_servers(seed: u64, deafness: Deafness, bug: Option<Bug>) -> Outcome 
         };
     }
     play(options, |world| {
+        // A packet that is a whole timeout late would end a session, whatever servers do.
+        world.ctx.network.calm_down();
         world.run_for(Duration::from_secs(2));
         // Clients that wait for a write would leave a server that cannot commit it.
         world.clients.iter_mut().for_each(|c| c.quiet = true);

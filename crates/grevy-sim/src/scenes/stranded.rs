@@ -12,7 +12,7 @@ const TICK: Duration = Duration::from_secs(2);
 /// Length of the trouble, in µs.
 const TROUBLE: u64 = 25_000_000;
 /// Mean wait of the Java client before it tries the next server, in µs.
-const REST: u64 = 500_000;
+pub(super) const REST: u64 = 500_000;
 
 /// Runs the scene with three voters and two observers. A follower `freezes`, or is cut off from all other servers.
 pub fn stranded_clients(seed: u64, freezes: bool) -> Outcome {
