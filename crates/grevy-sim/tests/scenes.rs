@@ -642,6 +642,18 @@ fn a_connected_quorum_elects_a_leader_beside_candidates_that_few_reach() {
 }
 
 #[test]
+fn slow_votes_in_a_partial_partition_end_in_a_leader() {
+    for (ports, seed) in [
+        (Ports::Both, 300_252),
+        (Ports::Both, 407_166),
+        (Ports::Election, 301_684),
+    ] {
+        let outcome = partial_partition(seed, ports, Duration::from_secs(5));
+        assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+    }
+}
+
+#[test]
 fn wrong_data_is_replaced_or_leaves_a_copy_of_the_right_data() {
     for spoiled in Spoiled::ALL {
         // Seed 9 has wrong digests behind the first one. With seed 47, an observer learns from the former leader.

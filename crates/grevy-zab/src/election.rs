@@ -109,6 +109,8 @@ pub struct Election {
     yields: Option<Yield>,
     /// While a quorum agrees: the end of the wait for better votes.
     finalize_at: Option<Time>,
+    /// See [`Election::wait_at_least`].
+    least_wait: Duration,
     /// A server that is left out until this time; see [`Election::shun`].
     shunned: Option<(ServerId, Time)>,
     /// A leader that is not joined before this time; see [`Election::put_off`].
@@ -149,6 +151,7 @@ impl Election {
             has_withdrawn: false,
             yields: None,
             finalize_at: None,
+            least_wait: Duration::ZERO,
             shunned: None,
             put_off: None,
             outputs: VecDeque::new(),
@@ -165,6 +168,12 @@ impl Election {
     /// be longer than either tries to reach a leader.
     pub fn shun(&mut self, server: ServerId, until: Time) {
         self.shunned = Some((server, until));
+    }
+
+    /// Waits this long for a better vote once a quorum agrees, even if none seems possible. Others may pass on the vote of
+    /// a server that is not connected here.
+    pub(crate) fn wait_at_least(&mut self, wait: Duration) {
+        self.least_wait = wait;
     }
 
     /// Makes the end of a [`shun`](Self::shun) due.
@@ -584,9 +593,15 @@ impl Election {
             true => self.config.begin_wait,
             false => self.config.finalize_wait,
         };
-        let finalize_at = *self.finalize_at.get_or_insert(now + wait);
-        if now >= finalize_at || !(self.better_vote_may_come() || self.rival_may_come(&supporters))
-        {
+        let finalize_at = *self
+            .finalize_at
+            .get_or_insert(now + wait.max(self.least_wait));
+        let waits = || {
+            !self.least_wait.is_zero()
+                || self.better_vote_may_come()
+                || self.rival_may_come(&supporters)
+        };
+        if now >= finalize_at || !waits() {
             self.finish(self.proposal, supporters, false);
         }
     }

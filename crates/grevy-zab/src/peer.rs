@@ -146,6 +146,8 @@ pub struct Peer {
     part: Part,
     /// Failed attempts to join a leader, since it served last.
     failed_joins: u32,
+    /// Those of these attempts that reached a server which did not answer as a leader.
+    unanswered_joins: u32,
     /// When this server found its leader.
     found_at: Time,
     unreachable: Unreachable,
@@ -325,6 +327,7 @@ impl Peer {
                 why: "the server starts".into(),
             },
             failed_joins: 0,
+            unanswered_joins: 0,
             found_at: Time(0),
             unreachable: Unreachable::default(),
             yields_until: None,
@@ -414,6 +417,7 @@ impl Peer {
         // An observer that has further followers to try goes on to the next one.
         if !learner.serves() && (self.masters.is_empty() || self.common.is_voter(self.common.me)) {
             self.failed_joins += 1;
+            self.unanswered_joins += u32::from(learner.is_unanswered());
             delay = pause_after(self.failed_joins);
         }
         // The random delay keeps observers from coming all together.
@@ -516,6 +520,7 @@ impl Peer {
         if let Some(until) = self.yields_until.filter(|it| now < *it) {
             election.yield_until(until);
         }
+        election.wait_at_least(wait_after(self.unanswered_joins));
         election.know(self.past(), self.common.pasts.clone());
         for (server, connected) in &self.common.connected {
             election.handle_peer(now, *server, *connected);
@@ -757,7 +762,7 @@ impl Peer {
             _ => return,
         };
         self.vote.epoch = i64::from(epoch.0);
-        self.failed_joins = 0;
+        (self.failed_joins, self.unanswered_joins) = (0, 0);
         self.yields_until = None;
         self.common.overdue = 0;
         self.served_at = now;
@@ -770,6 +775,15 @@ fn pause_after(failures: u32) -> Duration {
     match failures {
         0..=2 => Duration::ZERO,
         n => (Duration::from_millis(10) * (1 << (n - 3).min(7))).min(LONGEST_PAUSE),
+    }
+}
+
+/// Least wait for a better vote after so many attempts to join a server that did not lead. Each failure begins a new round,
+/// and slow votes may need longer than these rounds last.
+fn wait_after(failures: u32) -> Duration {
+    match failures {
+        0..=5 => Duration::ZERO,
+        n => Duration::from_millis(400) * (1 << (n - 6).min(3)),
     }
 }
 

@@ -273,18 +273,36 @@ fn a_follower_of_an_earlier_round_is_sent_away_again_only_if_it_repeats_that_rou
 #[test]
 fn failed_joins_are_repeated_ever_more_seldom() {
     let expected = [0, 0, 10, 20, 40, 80, 160, 320, 640, 1000, 1000, 1000];
-    assert_eq!(pauses_after_failed_joins(start(1)), expected);
+    assert_eq!(pauses_after_failed_joins(&mut start(1)), expected);
     let members = alloc::format!("{MEMBERS}\nserver.4=d:1:2:observer");
     let limits = Limits {
         observer_election_delay: Duration::ZERO,
         ..Limits::default()
     };
-    let observer = start_in(4, &members, limits);
-    assert_eq!(pauses_after_failed_joins(observer), expected);
+    let mut observer = start_in(4, &members, limits);
+    assert_eq!(pauses_after_failed_joins(&mut observer), expected);
+}
+
+#[test]
+fn a_server_that_was_often_sent_away_waits_for_slow_votes() {
+    let mut peer = start(1);
+    let seconds = pauses_after_failed_joins(&mut peer).iter().sum::<u128>() as u64 / 1000 + 1;
+    let now = Time(0) + Duration::from_secs(seconds);
+    let mut vote = says(PeerState::Looking, 3);
+    vote.round = peer.round;
+    for from in [2, 3] {
+        peer.handle_notification(now, ServerId(from), &vote);
+    }
+    let dials = |output: &Output| matches!(output, Output::Dial { .. });
+    let have_dialled = [3100, 3200].map(|ms| {
+        peer.handle_timeout(now + Duration::from_millis(ms));
+        outputs(&mut peer).iter().any(dials)
+    });
+    assert_eq!(have_dialled, [false, true]);
 }
 
 /// Returns the pauses between twelve attempts, in ms.
-fn pauses_after_failed_joins(mut peer: Peer) -> Vec<u128> {
+fn pauses_after_failed_joins(peer: &mut Peer) -> Vec<u128> {
     let mut now = Time(0);
     let mut pauses = Vec::new();
     for _ in 0..12 {
@@ -293,7 +311,7 @@ fn pauses_after_failed_joins(mut peer: Peer) -> Vec<u128> {
             peer.handle_notification(now, ServerId(from), &says(state, 3));
         }
         let dials = |output: &Output| matches!(output, Output::Dial { .. });
-        assert!(outputs(&mut peer).iter().any(dials));
+        assert!(outputs(peer).iter().any(dials));
         peer.link_dialled(now, LinkId(1));
         peer.link_lost(now, LinkId(1));
         let next = peer.next_timeout().unwrap();
