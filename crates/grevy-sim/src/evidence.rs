@@ -60,6 +60,8 @@ pub struct Ledger {
     pub holders: BTreeMap<i64, BTreeSet<usize>>,
     /// The leader of each epoch, and that server's run.
     pub leaders: BTreeMap<u32, (usize, u32)>,
+    /// The last committed zxid at each server's last election as leader.
+    pub elected_after: BTreeMap<usize, i64>,
     /// Requests that servers have forwarded: the sender's run and epoch, the session and the request's number.
     /// Each has the value of [`History::reached`](crate::history::History::reached) when it was first sent.
     pub forwarded: BTreeMap<(u32, u32, i64, i32), u64>,

@@ -1,5 +1,5 @@
 //! P24: at most one server leads in an epoch. P26: a new leader's history has everything that was
-//! committed in earlier epochs.
+//! committed before its election, or in earlier epochs.
 
 use crate::world::Context;
 use grevy_node::Node;
@@ -8,6 +8,10 @@ use grevy_zab::Part;
 
 /// Checks that a server with a new role does not lead in another leader's epoch.
 pub fn became(ctx: &mut Context, server: usize, incarnation: u32, part: &Part) {
+    if *part == Part::PreparingToLead {
+        let last = ctx.history.last();
+        ctx.history.ledger.elected_after.insert(server, last);
+    }
     let Part::Leading { epoch } = part else {
         return;
     };
@@ -42,7 +46,8 @@ pub fn serves(ctx: &mut Context, server: usize, node: &Node, applied: Zxid) {
     let epoch = node.peer().epoch();
     let mut committed = ctx.history.committed.iter().rev().map(|it| it.zxid);
     let last = committed.find(|zxid| Zxid(*zxid).epoch() <= epoch);
-    let last = last.unwrap_or(ctx.history.base);
+    let at_election = ctx.history.ledger.elected_after.get(&server).copied();
+    let last = last.max(at_election).unwrap_or(ctx.history.base);
     if applied.0 < last {
         let what = format!("s{server} leads with a history that ends at {applied}, not {last:x}");
         ctx.history.violate("P26", what);
