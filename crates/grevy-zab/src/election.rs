@@ -7,7 +7,7 @@
 //!
 //! The messages are ZooKeeper's, but not the wait. Java servers wait 200 ms for a better vote once
 //! they have a quorum. Here nobody waits for servers that cannot send one: those that are not
-//! connected, have voted in this round, or have a leader.
+//! connected, have voted in this round, or have a leader. Only a server that has often chosen in vain waits longer.
 
 mod answer;
 mod candidate;
@@ -593,14 +593,18 @@ impl Election {
             true => self.config.begin_wait,
             false => self.config.finalize_wait,
         };
-        let finalize_at = *self
-            .finalize_at
-            .get_or_insert(now + wait.max(self.least_wait));
-        let waits = || {
-            !self.least_wait.is_zero()
-                || self.better_vote_may_come()
-                || self.rival_may_come(&supporters)
+        // A better candidate that has withdrawn or is left out soon stands again.
+        let hurries = self.shunned.is_some() || self.better_one_has_withdrawn();
+        let least = if hurries {
+            Duration::ZERO
+        } else {
+            self.least_wait
         };
+        let latest = now + wait.max(least);
+        let finalize_at = self.finalize_at.map_or(latest, |at| at.min(latest));
+        self.finalize_at = Some(finalize_at);
+        let waits =
+            || !least.is_zero() || self.better_vote_may_come() || self.rival_may_come(&supporters);
         if now >= finalize_at || !waits() {
             self.finish(self.proposal, supporters, false);
         }

@@ -520,7 +520,8 @@ impl Peer {
         if let Some(until) = self.yields_until.filter(|it| now < *it) {
             election.yield_until(until);
         }
-        election.wait_at_least(wait_after(self.unanswered_joins));
+        // A Java server begins another round after `initLimit`.
+        election.wait_at_least(wait_after(self.unanswered_joins).min(self.common.timing.init / 2));
         election.know(self.past(), self.common.pasts.clone());
         for (server, connected) in &self.common.connected {
             election.handle_peer(now, *server, *connected);

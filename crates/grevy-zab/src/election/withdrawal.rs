@@ -132,6 +132,12 @@ impl Election {
         Some(*withdrawn.max_by_key(|(_, it)| (it.epoch, it.end))?.0)
     }
 
+    /// Whether a connected server with a better history has withdrawn.
+    pub(super) fn better_one_has_withdrawn(&self) -> bool {
+        let mut peers = self.peers.iter();
+        peers.any(|(server, peer)| self.is_withdrawn(*server) && self.stays_out(*server, peer))
+    }
+
     /// Whether this server has connections, but not to a quorum.
     fn is_cut_off(&self) -> bool {
         let may_vote = |server| {
