@@ -289,7 +289,8 @@ fn check_deaf_servers(deafness: Deafness, bug: Bug, property: &str) {
         let outcome = deaf_servers(seed, deafness, None);
         assert!(outcome.violations.is_empty(), "{}", outcome.failure());
     }
-    let found = (1..=SEEDS).any(|seed| {
+    // Some bugs show only with one voter, which even seeds have.
+    let found = (1..=2 * SEEDS).any(|seed| {
         let outcome = deaf_servers(seed, deafness, Some(bug));
         outcome.violations.iter().any(|v| v.property == property)
     });
