@@ -2,6 +2,7 @@
 
 import http.client
 import random
+import re
 import shutil
 import subprocess
 import urllib.request
@@ -165,6 +166,13 @@ def loading(new_ensemble, slow_disk):
 
 def test_a_leader_waits_for_a_load_that_advances(loading):
     loading.await_serving(1, seconds=60)
+
+    def join_ms():
+        since = loading[1].log.read_text().partition(FREED)[2]
+        return re.findall(r"following server .* (\d+) ms without a leader", since)[0]
+
+    if int(wait_until(join_ms, "server 1 tells how long it took to join")) < 6000:
+        pytest.skip("the snapshot came from the page cache, where reads cannot be slowed down")
     loading.await_log(1, "s without a leader: it takes over")
     assert not loading.log_says(3, "nothing was heard for")
 
