@@ -593,13 +593,7 @@ impl Election {
             true => self.config.begin_wait,
             false => self.config.finalize_wait,
         };
-        // A better candidate that has withdrawn or is left out soon stands again.
-        let hurries = self.shunned.is_some() || self.better_one_has_withdrawn();
-        let least = if hurries {
-            Duration::ZERO
-        } else {
-            self.least_wait
-        };
+        let least = self.wait_for_slow_votes();
         let latest = now + wait.max(least);
         let finalize_at = self.finalize_at.map_or(latest, |at| at.min(latest));
         self.finalize_at = Some(finalize_at);
@@ -607,6 +601,14 @@ impl Election {
             || !least.is_zero() || self.better_vote_may_come() || self.rival_may_come(&supporters);
         if now >= finalize_at || !waits() {
             self.finish(self.proposal, supporters, false);
+        }
+    }
+
+    /// The [least wait](Self::wait_at_least), unless a candidate that has withdrawn or is left out could stand again meanwhile.
+    fn wait_for_slow_votes(&self) -> Duration {
+        match self.shunned.is_some() || self.better_one_has_withdrawn() {
+            true => Duration::ZERO,
+            false => self.least_wait,
         }
     }
 

@@ -283,22 +283,43 @@ fn failed_joins_are_repeated_ever_more_seldom() {
     assert_eq!(pauses_after_failed_joins(&mut observer), expected);
 }
 
-#[test]
-fn a_server_that_was_often_sent_away_waits_for_slow_votes() {
-    let mut peer = start(1);
+/// Has a server that was often sent away hear the votes of all others. Returns whether it has dialled after these times, in ms.
+fn dials_after_votes(mut peer: Peer, shuns: bool, times: [u64; 2]) -> [bool; 2] {
     let seconds = pauses_after_failed_joins(&mut peer).iter().sum::<u128>() as u64 / 1000 + 1;
     let now = Time(0) + Duration::from_secs(seconds);
+    if shuns && let Role::Looking(election) = &mut peer.role {
+        election.shun(ServerId(2), now + Duration::from_millis(400));
+    }
     let mut vote = says(PeerState::Looking, 3);
     vote.round = peer.round;
     for from in [2, 3] {
         peer.handle_notification(now, ServerId(from), &vote);
     }
     let dials = |output: &Output| matches!(output, Output::Dial { .. });
-    let have_dialled = [3100, 3200].map(|ms| {
+    times.map(|ms| {
         peer.handle_timeout(now + Duration::from_millis(ms));
         outputs(&mut peer).iter().any(dials)
-    });
-    assert_eq!(have_dialled, [false, true]);
+    })
+}
+
+#[test]
+fn a_server_that_was_often_sent_away_waits_for_slow_votes() {
+    assert_eq!(
+        dials_after_votes(start(1), false, [3100, 3200]),
+        [false, true]
+    );
+}
+
+#[test]
+fn the_wait_for_slow_votes_ends_at_half_of_the_init_limit() {
+    let mut peer = start(1);
+    peer.common.timing.init = Duration::from_secs(3);
+    assert_eq!(dials_after_votes(peer, false, [1400, 1500]), [false, true]);
+}
+
+#[test]
+fn a_server_that_leaves_a_candidate_out_does_not_wait_for_slow_votes() {
+    assert_eq!(dials_after_votes(start(1), true, [0, 3200]), [true, false]);
 }
 
 /// Returns the pauses between twelve attempts, in ms.

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 /// The way in which a client chooses its next server.
 #[derive(Debug, Clone, Copy)]
-enum Library {
+enum Habit {
     /// Takes any other server.
     Java,
     /// Shuffles its list after each round, so it comes back to the same server once in nine times.
@@ -29,7 +29,7 @@ struct Client {
 }
 
 struct World {
-    library: Library,
+    habit: Habit,
     /// Percentage of looks at a server that count a passing connection, such as another server's question.
     passing: u32,
     ms: i64,
@@ -38,7 +38,7 @@ struct World {
 }
 
 impl World {
-    fn new(library: Library, counts: [usize; 3], passing: u32, seed: u64) -> Self {
+    fn new(habit: Habit, counts: [usize; 3], passing: u32, seed: u64) -> Self {
         let servers = (0..3).flat_map(|server| std::iter::repeat_n(server, counts[server]));
         let clients = servers.map(|server| Client {
             server: Some(server),
@@ -47,7 +47,7 @@ impl World {
         });
         let seed = seed.to_le_bytes().repeat(4);
         Self {
-            library,
+            habit,
             passing,
             ms: 0,
             clients: RefCell::new(clients.collect()),
@@ -73,11 +73,11 @@ impl World {
     fn next_server(&self, left: usize) -> Option<usize> {
         let other = (left + 1 + self.below(2) as usize) % 3;
         let shuffled = if self.below(9) == 0 { left } else { other };
-        match self.library {
-            Library::Java => Some(other),
-            Library::Kazoo => Some(shuffled),
-            Library::Pinned => Some(left),
-            Library::Firewalled => Some(shuffled).filter(|server| *server < 2),
+        match self.habit {
+            Habit::Java => Some(other),
+            Habit::Kazoo => Some(shuffled),
+            Habit::Pinned => Some(left),
+            Habit::Firewalled => Some(shuffled).filter(|server| *server < 2),
         }
     }
 
@@ -142,8 +142,8 @@ impl Clients for Server<'_> {
 }
 
 /// Returns in how many of `runs` a server has more than twice the clients of another after a minute.
-fn uneven(library: Library, counts: [usize; 3], passing: u32, runs: u64) -> usize {
-    let worlds = (0..runs).map(|seed| World::new(library, counts, passing, seed).run(60));
+fn uneven(habit: Habit, counts: [usize; 3], passing: u32, runs: u64) -> usize {
+    let worlds = (0..runs).map(|seed| World::new(habit, counts, passing, seed).run(60));
     worlds.filter(|world| !world.is_even()).count()
 }
 
@@ -156,35 +156,35 @@ fn no_server_has_twice_the_share_of_another_after_a_minute() {
         [300, 0, 0],
         [10, 2, 0],
     ] {
-        assert_eq!(uneven(Library::Java, counts, 0, 3), 0, "{counts:?}");
+        assert_eq!(uneven(Habit::Java, counts, 0, 3), 0, "{counts:?}");
     }
 }
 
 #[test]
 fn passing_connections_and_returning_clients_rarely_delay_the_balance() {
     for passing in [0, 1, 10] {
-        let uneven = uneven(Library::Kazoo, [20, 10, 0], passing, 500);
+        let uneven = uneven(Habit::Kazoo, [20, 10, 0], passing, 500);
         assert!(uneven <= 1, "{uneven} of 500 runs with {passing} %");
     }
 }
 
 #[test]
 fn an_unreachable_server_costs_few_sessions() {
-    let worlds = (0..100).map(|seed| World::new(Library::Firewalled, [100, 50, 0], 10, seed));
+    let worlds = (0..100).map(|seed| World::new(Habit::Firewalled, [100, 50, 0], 10, seed));
     let lost: usize = worlds.map(|world| world.run(300).clients_of(None)).sum();
     assert!((100..300).contains(&lost), "{lost} in 100 runs");
 }
 
 #[test]
 fn a_client_that_knows_one_server_is_moved_once() {
-    let world = World::new(Library::Pinned, [100, 50, 0], 1, 1).run(1200);
+    let world = World::new(Habit::Pinned, [100, 50, 0], 1, 1).run(1200);
     let most = world.clients.borrow().iter().map(|it| it.moves).max();
     assert_eq!(most, Some(1));
 }
 
 #[test]
 fn later_clients_stay_if_nobody_knows_the_emptiest_server() {
-    let mut world = World::new(Library::Pinned, [100, 50, 0], 0, 1);
+    let mut world = World::new(Habit::Pinned, [100, 50, 0], 0, 1);
     world.clients.get_mut()[0].accepted_ms = 300_000;
     assert_eq!(world.run(600).clients.borrow()[0].moves, 0);
 }
