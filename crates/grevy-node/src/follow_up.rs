@@ -36,6 +36,10 @@ impl Node {
                     self.truncate(*to);
                     continue;
                 }
+                PeerOutput::Reload => {
+                    self.reload(now);
+                    continue;
+                }
                 PeerOutput::InstallSnapshot { zxid, kept } => self.start_over(now, *zxid, kept),
                 PeerOutput::TakeSnapshot => {
                     self.snapshot_for_learners = ForLearners::Wanted;
@@ -66,7 +70,16 @@ impl Node {
         self.outputs.push_back(Output::Truncate { to, rebuild });
     }
 
-    /// Replaces the queue, because the leader's snapshot at `zxid` takes the place of the history.
+    /// Orders a tree with all logged transactions. A truncation at the log's end removes nothing.
+    fn reload(&mut self, now: Now) {
+        let to = self.peer.last();
+        self.start_over(now, to, &[]);
+        self.applied = to;
+        self.outputs
+            .push_back(Output::Truncate { to, rebuild: true });
+    }
+
+    /// Replaces the queue, because a state at `zxid` takes the place of the tree.
     fn start_over(&mut self, now: Now, zxid: Zxid, kept: &[LogEntry]) {
         self.queue.clear();
         self.queued = zxid;

@@ -13,7 +13,7 @@ pub enum Output {
     /// A task of the ensemble protocol. The methods of [`Peer`](crate::Peer) that it names have
     /// namesakes at [`Node`](crate::Node), to be called instead.
     ///
-    /// [`PeerOutput::Truncate`] and [`PeerOutput::TakeSnapshot`] never come in this way: the node
+    /// [`PeerOutput::Truncate`], [`PeerOutput::Reload`] and [`PeerOutput::TakeSnapshot`] never come in this way: the node
     /// adds its part, and gives the two tasks below.
     Peer(PeerOutput),
     /// Remove all transactions above `to`, durably, from the log and from snapshots, then report
@@ -23,7 +23,7 @@ pub enum Output {
     Truncate {
         /// The last transaction that stays.
         to: Zxid,
-        /// Whether the tree has some of the removed ones, and must be rebuilt from the storage.
+        /// Whether the tree must be rebuilt from the storage. It has some of the removed transactions, or must get all others.
         rebuild: bool,
     },
     /// Begin a new log file with the next entry. A snapshot of the state before it will follow.

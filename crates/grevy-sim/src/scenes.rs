@@ -56,7 +56,7 @@ pub use sessions::{Deafness, deaf_servers};
 pub use stranded::{stranded_clients, stranded_clients_with};
 pub use strange::emptied_beside_strange_data;
 pub use turmoil::turmoil;
-pub use unknown_epoch::unknown_epoch;
+pub use unknown_epoch::{unknown_epoch, unknown_epoch_after_restart};
 pub use wrong_data::{Spoiled, wrong_data};
 
 use crate::ensemble::Ensemble;

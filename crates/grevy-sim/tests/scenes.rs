@@ -11,7 +11,8 @@ use grevy_sim::scenes::{
     partial_partition, passing_data, promoted_behind_follower, restored_amid_faults,
     restored_and_down, restored_heir, restored_while_running, rolling_restart, stranded_clients,
     stranded_clients_with, turmoil, two_emptied, two_voters_changed_at_once, unknown_epoch,
-    unreachable_heir, vote_given_back, voters_changed_by_files, with_other_data, wrong_data,
+    unknown_epoch_after_restart, unreachable_heir, vote_given_back, voters_changed_by_files,
+    with_other_data, wrong_data,
 };
 use grevy_sim::{Bug, Outcome};
 use std::time::Duration;
@@ -106,6 +107,17 @@ fn a_survivor_with_proposals_of_an_unknown_epoch_completes_a_bare_quorum() {
         met += outcome.counts.of("unknown epochs");
     }
     assert!(met >= SEEDS);
+}
+
+#[test]
+fn a_restarted_voter_with_proposals_of_an_unknown_epoch_completes_a_bare_quorum() {
+    let mut met = 0;
+    for seed in 1..=2 * SEEDS {
+        let outcome = unknown_epoch_after_restart(seed);
+        assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+        met += outcome.counts.of("states rebuilt");
+    }
+    assert!(met >= SEEDS / 2);
 }
 
 #[test]

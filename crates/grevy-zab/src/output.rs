@@ -96,6 +96,9 @@ pub enum Output {
         /// The last transaction that stays.
         to: Zxid,
     },
+    /// Rebuild the state from all transactions in the log, as at a start, then call [`truncated`](crate::Peer::truncated).
+    /// Some of these may not be committed, so no client may stay.
+    Reload,
     /// Begin a snapshot of the state for learners, then call
     /// [`snapshot_ready`](crate::Peer::snapshot_ready).
     TakeSnapshot,

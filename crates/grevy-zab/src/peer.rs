@@ -154,6 +154,8 @@ pub struct Peer {
     /// The time until which this server lets others lead, because its electors did not reach it.
     yields_until: Option<Time>,
     refusals: Option<Refusals>,
+    /// Whether the state must get all of the history before the next election.
+    must_reload: bool,
     /// The leader whose snapshot had no room or whose state differs, and when this server joins that leader again.
     put_off: Option<(ServerId, Time)>,
     asking: Option<asking::Asking>,
@@ -332,6 +334,7 @@ impl Peer {
             unreachable: Unreachable::default(),
             yields_until: None,
             refusals: None,
+            must_reload: false,
             put_off: None,
             asking: None,
         }
@@ -459,6 +462,7 @@ impl Peer {
         {
             self.hoped_at = now;
         }
+        self.must_reload |= matches!(&self.role, Role::Leading(leader) if leader.lacks_state());
         match core::mem::replace(&mut self.role, Role::Draining { until }) {
             Role::Leading(leader) => leader.end(&mut self.common, &why),
             Role::Learning(learner) => learner.end(&mut self.common, &why),
@@ -496,6 +500,9 @@ impl Peer {
         };
         if !self.common.is_settled() || now < *until {
             return;
+        }
+        if core::mem::take(&mut self.must_reload) {
+            return self.reload();
         }
         let candidate = Candidate {
             id: self.common.me,

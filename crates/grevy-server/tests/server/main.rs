@@ -20,6 +20,7 @@ mod moving;
 mod own_address;
 mod pace;
 mod pings;
+mod played_voter;
 mod ports;
 mod purging;
 mod restore;

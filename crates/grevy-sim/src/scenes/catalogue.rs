@@ -87,6 +87,7 @@ const ALL: &[Entry] = &[
     ("two_emptied", |seed| two_emptied(seed, seed.is_multiple_of(2))),
     ("two_voters_changed_at_once", |seed| two_voters_changed_at_once(seed, None)),
     ("unknown_epoch", unknown_epoch),
+    ("unknown_epoch/restarted", unknown_epoch_after_restart),
     ("unreachable_heir", unreachable_heir),
     ("vote_given_back/observes", |seed| vote_given_back(seed, WithoutVote::Observes)),
     ("vote_given_back/removed", |seed| vote_given_back(seed, WithoutVote::Removed)),

@@ -1,5 +1,6 @@
 //! Three leaders fail in a row. Two servers are left: one has transactions that it has not applied, and the other has
 //! proposals of an epoch without any commit. A snapshot could lose the former, so the leader must send TRUNC.
+//! A learner that has restarted gets no such TRUNC, and the leader must first load all that it has.
 
 use super::bare::{await_service, with_init_limit};
 use super::removal::leader;
@@ -15,10 +16,23 @@ const BOUND: Duration = Duration::from_secs(15);
 
 /// Runs the scene. Not every seed meets the right moments; those that do count `unknown epochs`.
 pub fn unknown_epoch(seed: u64) -> Outcome {
+    run(seed, false)
+}
+
+/// Like [`unknown_epoch`], but the server with the proposals restarts before it meets the other one.
+pub fn unknown_epoch_after_restart(seed: u64) -> Outcome {
+    run(seed, true)
+}
+
+fn run(seed: u64, restarts: bool) -> Outcome {
     play(with_init_limit(seed, 3, 50), |world| {
         world.run_for(Duration::from_secs(1));
         if let Some((dead, proposer)) = fail_three_times(world) {
             world.ctx.counts.did("unknown epochs");
+            if restarts {
+                kill(world, proposer);
+                restart(world, proposer);
+            }
             partition::mend_all(&mut world.ctx);
             if world.random.one_in(3) {
                 let before = peer(world, proposer).map(Peer::last);

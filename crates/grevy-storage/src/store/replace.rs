@@ -31,6 +31,7 @@ impl Store {
 
     /// Like [`truncate`](Self::truncate), and calls `first` before anything is lost: as soon as it
     /// is certain that the transactions can be taken back. That says what becomes of them.
+    /// There is no call if nothing is above `to`.
     pub fn truncate_after(
         &self,
         log: &mut Log,
@@ -49,6 +50,9 @@ impl Store {
             Ok(true) => {}
             Ok(false) => return Err(TruncateError::NoWayThere),
             Err(error) => return Err(TruncateError::Log(LogError::Disk(error))),
+        }
+        if to == last && !removes_snapshots && log.pending_bytes() == 0 {
+            return Ok(());
         }
         let replaced = first(log).map_err(LogError::Disk)?;
         let keep_until = self.keep_until(replaced).map_err(LogError::Disk)?;

@@ -67,6 +67,15 @@ fn truncation() {
     }
 }
 
+#[test]
+fn a_truncation_at_the_end_sets_nothing_aside() {
+    let (_disk, mut opened) = scene();
+    let copy = |_: &_| panic!("nothing is lost");
+    let truncated = opened.store.truncate_after(&mut opened.log, z(3, 3), copy);
+    truncated.unwrap();
+    assert_eq!(recovered(&opened.store).last(), z(3, 3));
+}
+
 /// A truncation that is not done says so, and the log takes nothing more (ZOOKEEPER-3701); after
 /// a restart the history ends somewhere between where it ended and where it was to end.
 #[test]

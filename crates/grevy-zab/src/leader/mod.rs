@@ -64,6 +64,8 @@ pub(crate) struct Leader {
     claim: Claim,
     /// Whether the claim has been found [unopposed](Claim::is_unopposed).
     was_unopposed: bool,
+    /// Voters that have needed a snapshot with transactions that are not applied here.
+    beyond_state: BTreeSet<ServerId>,
     /// Servers that have done what the present phase waits for.
     support: BTreeSet<ServerId>,
     /// Voters that have another leader, look for one in another round, or vote for a longer history, as they said last.
@@ -150,6 +152,7 @@ impl Leader {
             began_with: (common.epochs.current, common.history.last()),
             claim: Claim::new(common.epochs.current, now, common.timing),
             was_unopposed: false,
+            beyond_state: BTreeSet::new(),
             support: BTreeSet::from([common.me]),
             elsewhere: BTreeSet::new(),
             barred: BTreeSet::new(),
@@ -188,6 +191,7 @@ impl Leader {
             began_with: (last.epoch(), last),
             claim: Claim::new(last.epoch(), Time(0), common.timing),
             was_unopposed: false,
+            beyond_state: BTreeSet::new(),
             support: BTreeSet::new(),
             elsewhere: BTreeSet::new(),
             barred: BTreeSet::new(),

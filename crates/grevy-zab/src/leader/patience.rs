@@ -12,7 +12,7 @@ use super::{Leader, Phase};
 use crate::common::{Common, RoleEnded};
 use crate::output::Output;
 use crate::time::Time;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use grevy_proto::ServerId;
 use grevy_proto::election::{Notification, PeerState};
@@ -51,6 +51,10 @@ impl Leader {
     ) -> Result<(), RoleEnded> {
         if self.is_hopeless(common) {
             let text = "too few of the connected servers can accept this server as leader";
+            return Err(RoleEnded(text.into()));
+        }
+        if self.lacks_state() && !self.may_do_without(common, &self.beyond_state) {
+            let text = "the quorum needs a snapshot with transactions that are not applied here";
             return Err(RoleEnded(text.into()));
         }
         self.check_transfers(common, now)?;
@@ -147,16 +151,21 @@ impl Leader {
 
     /// Whether a voter cannot accept the epoch, and the others that have been heard are too few without that voter.
     fn is_hopeless(&self, common: &Common) -> bool {
+        self.phase == Phase::Accepting
+            && !self.barred.is_empty()
+            && !self.may_do_without(common, &self.barred)
+    }
+
+    /// Whether the voters that have been heard are a quorum without `servers`.
+    fn may_do_without(&self, common: &Common, servers: &BTreeSet<ServerId>) -> bool {
         let may_accept = |server: ServerId| {
             // A frozen server stays connected.
             let has_spoken = common.connected.get(&server) == Some(&true)
                 && !common.silent_voters.contains(&server);
             let is_here = has_spoken || self.is_linked(server);
-            self.support.contains(&server) || is_here && !self.barred.contains(&server)
+            self.support.contains(&server) || is_here && !servers.contains(&server)
         };
-        self.phase == Phase::Accepting
-            && !self.barred.is_empty()
-            && !common.members.is_quorum(may_accept)
+        common.members.is_quorum(may_accept)
     }
 
     /// Whether too few voters have introduced themselves.

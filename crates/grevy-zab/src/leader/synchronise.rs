@@ -19,6 +19,14 @@ use alloc::vec::Vec;
 use grevy_proto::Zxid;
 use grevy_proto::quorum::Packet;
 
+/// Reason why a leader that is not established cannot replace a learner's history.
+enum Obstacle {
+    /// The learner's further transactions may be committed.
+    NoProof,
+    /// A snapshot would lack transactions that both have.
+    Unapplied,
+}
+
 impl Leader {
     /// Brings a learner whose log ends at `last` up to date.
     pub(super) fn synchronise(&mut self, common: &mut Common, now: Time, link: LinkId, last: Zxid) {
@@ -51,27 +59,15 @@ impl Leader {
         let is_survivor = past.is_some_and(|it| it.has_served_in(last.epoch()));
         let may_harm = !is_survivor && !common.history.contains(last);
         let plan = match plan {
-            Plan::Trunc { .. } if may_harm && self.phase == Phase::Broadcast => {
-                Some(Plan::Snapshot)
-            }
-            Plan::Log { after } if is_survivor => Some(Plan::Log {
+            Plan::Trunc { .. } if may_harm && self.phase == Phase::Broadcast => Plan::Snapshot,
+            Plan::Log { after } if is_survivor => Plan::Log {
                 after: self.without_unaccepted(after),
-            }),
-            Plan::Snapshot if takes_back => self.plan_to_take_back(common, now, link, last),
-            plan => Some(plan),
-        };
-        let Some(plan) = plan else {
-            // The learner is brought up to date once the leader is established. Until then it
-            // cannot help to establish it.
-            let server = self.links.get(&link).and_then(|learner| learner.server);
-            common.warn(format!(
-                "server {} has transactions up to {last} that this leader does not have, and \
-                 keeps them until others have accepted this leader; if this server has the data \
-                 of another ensemble, stop it and empty its data directory. Otherwise, if no \
-                 quorum forms, start another voter or restart this leader",
-                server.map_or(-1, |server| server.0)
-            ));
-            return;
+            },
+            Plan::Snapshot if takes_back => match self.plan_to_take_back(common, now, link, last) {
+                Ok(plan) => plan,
+                Err(obstacle) => return self.keep_waiting(common, link, last, obstacle),
+            },
+            plan => plan,
         };
         let needs_files = matches!(plan, Plan::Snapshot | Plan::Log { .. });
         if needs_files && self.puts_off(common, now, link) {
@@ -107,6 +103,34 @@ impl Leader {
         self.send_readable(common, now);
     }
 
+    /// Leaves a learner as it is until this leader is established. The learner cannot help with that.
+    fn keep_waiting(&mut self, common: &mut Common, link: LinkId, last: Zxid, obstacle: Obstacle) {
+        let server = self.learner(link);
+        let number = server.map_or(-1, |server| server.0);
+        match obstacle {
+            Obstacle::NoProof => common.warn(format!(
+                "server {number} has transactions up to {last} that this leader does not have, and \
+                 keeps them until others have accepted this leader; if this server has the data \
+                 of another ensemble, stop it and empty its data directory. Otherwise, if no \
+                 quorum forms, start another voter"
+            )),
+            Obstacle::Unapplied => {
+                self.beyond_state
+                    .extend(server.filter(|it| common.is_voter(*it)));
+                common.note(format!(
+                    "server {number} needs a snapshot with transactions that this leader has not \
+                     applied yet; if no quorum forms without that server, this one loads them from \
+                     its files and tries again"
+                ));
+            }
+        }
+    }
+
+    /// Whether this leader might be established if its state had all of its history.
+    pub fn lacks_state(&self) -> bool {
+        !self.beyond_state.is_empty() && !self.is_established()
+    }
+
     /// Returns where a log that ends at `last` ends without the former leader's proposals that this leader never got.
     fn without_unaccepted(&self, last: Zxid) -> Zxid {
         let (_, end) = self.began_with;
@@ -117,7 +141,7 @@ impl Leader {
         }
     }
 
-    /// Plans for a learner that would get a snapshot before this leader is established; `None`: it must wait. Its log
+    /// Plans for a learner that would get a snapshot before this leader is established. Its log
     /// ends at `last`, beyond what this leader has applied. The leader's history has everything
     /// that is committed; but the snapshot has only what is applied, and the rest comes behind it.
     /// A learner that crashes between the two has the snapshot alone (P26).
@@ -126,6 +150,7 @@ impl Leader {
     ///   learner's help, and if several learners lost it, nobody else might have it. A survivor
     ///   gets TRUNC instead: its last epoch began with exactly the earlier transactions of this leader.
     ///   A restarted learner could not tell these from others with the same zxids, after volumes were put back.
+    ///   If this leader fails for lack of such a learner, it [reloads](Output::Reload) its state.
     /// - Its transactions that are not in the leader's history must be of an earlier epoch than
     ///   that history. With that epoch, a quorum promised to acknowledge nothing older, and its
     ///   leader had everything that was committed by then. So these transactions never were
@@ -141,22 +166,24 @@ impl Leader {
         now: Time,
         link: LinkId,
         last: Zxid,
-    ) -> Option<Plan> {
+    ) -> Result<Plan, Obstacle> {
         let (epoch, _) = self.began_with;
         let past = self.learner(link).and_then(|it| common.pasts.get(&it));
         let is_covered = past.is_some_and(|it| common.covers(it));
         let is_proven =
             self.claim.is_known(common) || is_covered && self.claim.is_unopposed(common, now);
         if last.epoch() >= epoch || !is_proven {
-            return None;
+            return Err(Obstacle::NoProof);
         }
         let rest = common.history.next_after(common.history.committed());
         if rest.is_none_or(|first| last < first) {
-            return Some(Plan::Snapshot);
+            return Ok(Plan::Snapshot);
         }
-        let to = common.history.newest_up_to(last)?;
         let is_survivor = past.is_some_and(|it| it.has_served_in(last.epoch()));
-        is_survivor.then_some(Plan::Trunc { to })
+        match common.history.newest_up_to(last) {
+            Some(to) if is_survivor => Ok(Plan::Trunc { to }),
+            _ => Err(Obstacle::Unapplied),
+        }
     }
 
     /// The end of the history that a quorum agrees on, or will agree on once the leader is

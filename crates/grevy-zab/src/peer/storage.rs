@@ -3,10 +3,11 @@
 use super::{Peer, Role};
 use crate::common::Epochs;
 use crate::election::VoterStatus;
-use crate::output::LinkId;
+use crate::output::{LinkId, Output};
 use crate::past::Written;
 use crate::surplus::Surplus;
 use crate::time::Time;
+use alloc::format;
 use alloc::vec::Vec;
 use core::time::Duration;
 use grevy_proto::Zxid;
@@ -104,12 +105,26 @@ impl Peer {
         }
     }
 
-    /// Reports that [`Output::Truncate`](crate::Output::Truncate) is done.
+    /// Orders a state with all of the history, as after a start. A leader may still take the further transactions back.
+    pub(super) fn reload(&mut self) {
+        let common = &mut self.common;
+        let last = common.history.last();
+        common.note(format!(
+            "loading all transactions up to {last} from the files, for a voter that needs a snapshot; \
+             clients of this server must connect again"
+        ));
+        common.history.commit(last);
+        common.proposed_before_truncation = common.members.proposed().cloned();
+        common.rewriting = true;
+        common.output(Output::Reload);
+    }
+
+    /// Reports that [`Output::Truncate`] or [`Output::Reload`] is done.
     pub fn truncated(&mut self, now: Time) {
         self.rewritten(now);
     }
 
-    /// Reports that [`Output::Truncate`](crate::Output::Truncate) is impossible, and that the
+    /// Reports that [`Output::Truncate`] is impossible, and that the
     /// history still ends at `last`. Nothing that was to be appended behind the truncation may be.
     /// The server leaves its leader, and is sent a snapshot by it or the next.
     pub fn truncation_refused(&mut self, now: Time, last: Zxid, why: &str) {
@@ -127,7 +142,7 @@ impl Peer {
         self.advance(now);
     }
 
-    /// Reports that [`Output::InstallSnapshot`](crate::Output::InstallSnapshot) is done.
+    /// Reports that [`Output::InstallSnapshot`] is done.
     pub fn snapshot_installed(&mut self, now: Time) {
         // The state is the leader's now, also if the connection ends before UPTODATE.
         self.common.distrusted = false;

@@ -306,6 +306,7 @@ impl Server {
                     show(after),
                     show(until)
                 )),
+                Output::Reload => said.push("reload".into()),
                 Output::Became(part) => said.push(match part {
                     Part::Looking { .. } => "looks".into(),
                     Part::PreparingToLead => "prepares to lead".into(),
