@@ -108,6 +108,15 @@ pub fn mend_all(ctx: &mut Context) {
     }
 }
 
+/// Breaks all connections of the quorum ports. Packets on their way are lost.
+pub fn reset_quorum_links(ctx: &mut Context) {
+    for (link, route) in links(ctx) {
+        if matches!(route, Route::Servers { .. }) {
+            ctx.reset(link);
+        }
+    }
+}
+
 /// Returns both ends of a link, and whether each is cut off from the other's data.
 fn blocked_ends(ctx: &Context, route: Route) -> [(End, bool); 2] {
     let (to_server, to_client) = match route {

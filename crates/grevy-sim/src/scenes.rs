@@ -15,6 +15,7 @@ mod parted;
 mod partial;
 mod passing;
 mod pauses;
+mod reigns;
 mod removal;
 mod restore;
 mod restored;
@@ -44,6 +45,7 @@ pub use passing::{
     unreachable_heir,
 };
 pub use pauses::{counter_runs_out, rolling_restart};
+pub use reigns::short_reigns;
 pub use removal::{
     WithoutVote, change_half_heard, change_interrupted, leader_removed, promoted_behind_follower,
     vote_given_back,
@@ -55,7 +57,7 @@ pub use routes::{Sessions, changing_masters};
 pub use sessions::{Deafness, deaf_servers};
 pub use stranded::{stranded_clients, stranded_clients_with};
 pub use strange::emptied_beside_strange_data;
-pub use turmoil::turmoil;
+pub use turmoil::{short_reigns_in_turmoil, turmoil};
 pub use unknown_epoch::{unknown_epoch, unknown_epoch_after_restart};
 pub use wrong_data::{Spoiled, wrong_data};
 

@@ -57,7 +57,7 @@ use grevy_tree::{Tree, TreeConfig};
 use grevy_zab::Memberships;
 use log_thread::LogThread;
 pub(crate) use log_thread::save_origin;
-use quorum::QuorumLink;
+use quorum::{Dial, QuorumLink};
 use receive::Received;
 use snapshots::SnapshotThread;
 use starved::ClientAccess;
@@ -125,6 +125,8 @@ struct Run {
     noted: i64,
     /// Time at which the node's timer is due.
     timer: Option<Time>,
+    /// Number of the node's orders to dial. Only the last one holds.
+    dials: u64,
     /// Connections with other servers.
     quorum: BTreeMap<LinkId, QuorumLink>,
     /// A snapshot from the leader that waits to be installed.
@@ -171,14 +173,7 @@ pub enum Task {
     /// Checks whether a link to another server has been silent for too long.
     Silence(LinkId),
     /// Dials another server's quorum port.
-    Dial {
-        /// Index of the other server.
-        leader: usize,
-        /// Time at which to give up.
-        until: Time,
-        /// Whether to dial its port for observers instead.
-        for_observers: bool,
-    },
+    Dial(Dial),
     /// Tells the node that an election connection came up or went down.
     ElectionPeer(usize, bool),
     /// Purges old files.
@@ -377,11 +372,7 @@ impl Server {
             Task::Timer(at) => self.timer(ctx, at),
             Task::Quorum(link) => self.quorum(ctx, link),
             Task::Silence(link) => self.silence(ctx, link),
-            Task::Dial {
-                leader,
-                until,
-                for_observers,
-            } => self.try_dial(ctx, leader, until, for_observers),
+            Task::Dial(dial) => self.try_dial(ctx, dial),
             Task::ElectionPeer(other, up) => self.election_peer(ctx, other, up),
             Task::Purge => self.purge(ctx),
             Task::BeginStop => self.begin_stop(ctx),

@@ -9,10 +9,10 @@ use grevy_sim::scenes::{
     interrupted_elections, java_learners, lagging, lagging_and_damaged, leader_cut_off,
     leader_removed, lost_for_good, lost_server_returns, member_ran_alone, one_becomes_three,
     partial_partition, passing_data, promoted_behind_follower, restored_amid_faults,
-    restored_and_down, restored_heir, restored_while_running, rolling_restart, stranded_clients,
-    stranded_clients_with, turmoil, two_emptied, two_voters_changed_at_once, unknown_epoch,
-    unknown_epoch_after_restart, unreachable_heir, vote_given_back, voters_changed_by_files,
-    with_other_data, wrong_data,
+    restored_and_down, restored_heir, restored_while_running, rolling_restart, short_reigns,
+    short_reigns_in_turmoil, stranded_clients, stranded_clients_with, turmoil, two_emptied,
+    two_voters_changed_at_once, unknown_epoch, unknown_epoch_after_restart, unreachable_heir,
+    vote_given_back, voters_changed_by_files, with_other_data, wrong_data,
 };
 use grevy_sim::{Bug, Outcome};
 use std::time::Duration;
@@ -118,6 +118,31 @@ fn a_restarted_voter_with_proposals_of_an_unknown_epoch_completes_a_bare_quorum(
         met += outcome.counts.of("states rebuilt");
     }
     assert!(met >= SEEDS / 2);
+}
+
+#[test]
+fn a_bare_quorum_serves_after_many_short_reigns() {
+    let mut truncations = 0;
+    for seed in 1..=10 * SEEDS {
+        let outcome = short_reigns(seed, None);
+        assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+        truncations += outcome.counts.of("truncations");
+    }
+    assert!(truncations >= SEEDS);
+}
+
+#[test]
+fn short_reigns_in_turmoil_break_nothing() {
+    for seed in 1..=4 * SEEDS {
+        let outcome = short_reigns_in_turmoil(seed);
+        assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+    }
+}
+
+#[test]
+fn a_forgotten_truncation_is_seen_in_short_reigns() {
+    let bug = Some(Bug::ForgetsTruncation);
+    assert!((1..=10 * SEEDS).any(|seed| !short_reigns(seed, bug).violations.is_empty()));
 }
 
 #[test]

@@ -29,6 +29,7 @@ pub enum Output {
     DialAll,
     /// Connect to this server's quorum port, then call
     /// [`link_dialled`](crate::Peer::link_dialled) or [`dial_failed`](crate::Peer::dial_failed).
+    /// Call neither after a later order to dial.
     Dial {
         /// The server to connect to.
         leader: ServerId,

@@ -3,6 +3,7 @@
 
 use super::growth::wake_clients;
 use super::interrupted::{STEPS, await_steps};
+use super::reigns::reign;
 use super::{kill, restart, step_until, stop};
 use crate::checkers::liveness;
 use crate::client::Client;
@@ -76,6 +77,15 @@ impl Blow {
 
 /// Runs the scene. `print`: whether to print the trace.
 pub fn turmoil(seed: u64, bug: Option<Bug>, print: bool) -> Outcome {
+    run(seed, bug, print, false)
+}
+
+/// Like [`turmoil`], and most blows follow a [short reign](reign) of another bare quorum.
+pub fn short_reigns_in_turmoil(seed: u64) -> Outcome {
+    run(seed, None, false, true)
+}
+
+fn run(seed: u64, bug: Option<Bug>, print: bool, has_reigns: bool) -> Outcome {
     let options = Options {
         bug,
         print,
@@ -105,7 +115,10 @@ pub fn turmoil(seed: u64, bug: Option<Bug>, print: bool) -> Outcome {
         // New servers may begin a history of their own, in which no client must write.
         let mut waiting = grows.then(|| std::mem::take(&mut world.clients));
         let mut copies = BTreeMap::new();
-        for _ in 0..world.random.between(3, 60) {
+        for _ in 0..world.random.between(3, if has_reigns { 10 } else { 60 }) {
+            if has_reigns {
+                (0..world.random.below(4)).for_each(|_| reign(world));
+            }
             let any = world.random.index(world.servers.len());
             let last = await_changes(world).filter(|_| world.random.percent(60));
             let blow = Blow::ALL[world.random.weighted(&weights)];
@@ -315,7 +328,7 @@ fn leave_bare_quorum(world: &mut World) {
 }
 
 /// Whether the other servers with whole disks are a quorum in each configuration that any server knows.
-fn may_do_without(world: &World, away: &[usize]) -> bool {
+pub(super) fn may_do_without(world: &World, away: &[usize]) -> bool {
     let counts = |id: ServerId| {
         let at = id.0 as usize - 1;
         let server = &world.servers[at];

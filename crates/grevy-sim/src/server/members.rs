@@ -1,5 +1,6 @@
 //! Carries out the tasks of the ensemble protocol that only members of an ensemble have.
 
+use super::quorum::Dial;
 use super::{Server, Task};
 use crate::checkers::{acks, p24, p26};
 use crate::election;
@@ -108,18 +109,20 @@ impl Server {
         timeout: Duration,
         for_observers: bool,
     ) {
-        let Some(leader) = index_of(other) else {
+        let (Some(leader), Some(run)) = (index_of(other), &mut self.run) else {
             return;
         };
+        run.dials += 1;
         let at = ctx.schedule.now();
         trace!(ctx.trace, at, "s{} dials s{leader}", self.index);
         let until = at + timeout;
         let delay = 50 + self.random.around(500);
-        let task = Task::Dial {
+        let task = Task::Dial(Dial {
+            number: run.dials,
             leader,
             until,
             for_observers,
-        };
+        });
         self.schedule(ctx, delay, task);
     }
 

@@ -57,6 +57,19 @@ impl QuorumLink {
     }
 }
 
+/// An order to connect to another server's quorum port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Dial {
+    /// Number of the order in its process.
+    pub(super) number: u64,
+    /// Index of the other server.
+    pub(super) leader: usize,
+    /// Time at which to give up.
+    pub(super) until: Time,
+    /// Whether to dial the port for observers instead.
+    pub(super) for_observers: bool,
+}
+
 pub(super) fn name_of(link: LinkId) -> grevy_zab::LinkId {
     grevy_zab::LinkId(link.0 as u32)
 }
@@ -73,24 +86,17 @@ impl Server {
     }
 
     /// Dials another server, and repeats that until it answers or the time is over.
-    pub(super) fn try_dial(
-        &mut self,
-        ctx: &mut Context,
-        leader: usize,
-        until: Time,
-        for_observers: bool,
-    ) {
+    pub(super) fn try_dial(&mut self, ctx: &mut Context, dial: Dial) {
+        if self.run.as_ref().is_none_or(|run| run.dials != dial.number) {
+            return;
+        }
+        let leader = dial.leader;
         let at = ctx.schedule.now();
         let is_there = ctx.is_up(leader) && !ctx.blocks.is_quorum_cut(self.index, leader);
         let now = self.now_of(ctx);
         if !is_there {
-            if at.0 + DIAL_AGAIN < until.0 {
-                let again = Task::Dial {
-                    leader,
-                    until,
-                    for_observers,
-                };
-                return self.schedule(ctx, DIAL_AGAIN, again);
+            if at.0 + DIAL_AGAIN < dial.until.0 {
+                return self.schedule(ctx, DIAL_AGAIN, Task::Dial(dial));
             }
             ctx.counts.did("dials failed");
             let leader = ServerId(leader as i64 + 1);
@@ -100,7 +106,7 @@ impl Server {
         let route = Route::Servers {
             learner: (self.index, self.incarnation),
             leader: (leader, ctx.up[leader]),
-            for_observers,
+            for_observers: dial.for_observers,
         };
         ctx.routes.insert(link, route);
         ctx.schedule.after_micros(1, Event::Accept(link));

@@ -381,6 +381,7 @@ impl Server {
                 Service::Paused
             },
             timer: None,
+            dials: 0,
             quorum: BTreeMap::new(),
             received: None,
             believed: Vec::new(),

@@ -2,6 +2,7 @@
 
 use super::{Peer, Role};
 use crate::election::VoterStatus;
+use crate::learner::LearnerKind;
 use crate::output::LinkId;
 use crate::stall::Stall;
 use crate::time::Time;
@@ -133,7 +134,8 @@ impl Peer {
     /// Whether this server does not vote because it had no data when it started, although it may
     /// have acknowledged some before.
     pub fn abstains(&self) -> bool {
-        self.voter_status == VoterStatus::Abstaining
+        let heals = matches!(&self.role, Role::Learning(it) if it.kind() == LearnerKind::Healing);
+        self.voter_status == VoterStatus::Abstaining || heals
     }
 
     /// Whether this server takes no part, because both it and its ensemble have data.
