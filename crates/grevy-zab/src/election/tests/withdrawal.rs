@@ -66,6 +66,21 @@ fn the_later_round_of_a_withdrawal_is_taken_up() {
     assert_eq!(*election.proposal(), vote("1.5.1@7"));
 }
 
+#[test]
+fn nobody_waits_for_slow_votes_while_a_better_candidate_has_withdrawn() {
+    for (end, is_over) in [(9, true), (4, false)] {
+        let mut election = start(3, VoterStatus::Normal);
+        election.wait_at_least(Duration::from_secs(3));
+        let mut message = withdrawal(1);
+        message.config = Some(alloc::format!("version=0\n#history data 1 7 0 {end} 0 -").into());
+        election.handle_notification(at(0), ServerId(3), &message);
+        election.handle_notification(at(0), ServerId(2), &said(Looking, "1.5.2@1"));
+        election.handle_timeout(at(200));
+        let is_elected = last_output(&mut election) == "=1.5.2@1 by 1,2";
+        assert_eq!(is_elected, is_over, "server 3 has transactions up to {end}");
+    }
+}
+
 /// Returns server 1 of three, which its electors did not reach. Both others have `told` what they hold, and in which epoch.
 fn yielding(told: Option<(Holds, i64)>) -> Election {
     let past = |(holds, epoch)| Past {
