@@ -164,6 +164,13 @@ impl Memberships {
         adopted || proposed
     }
 
+    /// Whether no transaction has changed the membership here or in `told`, which has the same voters and a later version.
+    pub(crate) fn is_first_with_later_version(&self, told: &EnsembleMembers) -> bool {
+        let own = &self.committed;
+        let are_first = self.proposed.is_none() && is_epochs(own) && is_epochs(told);
+        are_first && told.quorum == own.quorum && told.version > own.version
+    }
+
     /// Whether any server of `other` has the same address here.
     pub fn shares_an_address(&self, other: &EnsembleMembers) -> bool {
         self.both().any(|known| share_an_address(other, known))

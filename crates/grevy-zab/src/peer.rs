@@ -7,6 +7,7 @@
 mod ahead;
 mod asking;
 mod election_port;
+mod first_version;
 mod heard;
 mod heir;
 mod leading;
@@ -346,7 +347,12 @@ impl Peer {
     /// Does everything that is due.
     pub fn handle_timeout(&mut self, now: Time) {
         let passes_over = self.passes_over_at().is_some_and(|at| at <= now);
+        let is_counted = self.is_counted_by(self.vote.leader);
         let result = match &mut self.role {
+            Role::Learning(_) if passes_over && is_counted => Err(RoleEnded(
+                "the leader counts this observer as a voter, so it connects to the leader itself"
+                    .into(),
+            )),
             Role::Learning(learner) if passes_over => Err(RoleEnded(format!(
                 "follower {} does not answer",
                 learner.dials().0

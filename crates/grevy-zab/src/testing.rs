@@ -268,3 +268,37 @@ pub(crate) fn save(peer: &mut Peer) -> Vec<Output> {
     }
     others
 }
+
+/// Has the leader wait for a quorum to take over its history.
+pub(crate) fn leader(peer: Peer) -> Peer {
+    leader_after(peer, Epoch(8))
+}
+
+/// Establishes the leader in the epoch after the one that its supporter has accepted.
+pub(crate) fn leader_after(mut peer: Peer, Epoch(accepted): Epoch) -> Peer {
+    let (last_zxid, link) = (peer.last(), LinkId(1));
+    let supporter = if peer.id().0 == 1 { 2 } else { 1 };
+    introduce_from(&mut peer, Time(0), link, supporter, accepted);
+    save(&mut peer);
+    let accepted = Packet::AckEpoch {
+        last_zxid,
+        current_epoch: Some(Epoch(1)),
+    };
+    peer.handle_packet(Time(0), link, accepted);
+    save(&mut peer);
+    peer
+}
+
+/// Server 2, established in epoch 9 by server 1, which is behind link 1. The leader has proposed so
+/// many transactions.
+pub(crate) fn established(proposals: u32) -> Peer {
+    let mut peer = leader(elected(at(1, 3), at(1, 7)));
+    let zxid = at(9, 0);
+    peer.handle_packet(Time(0), LinkId(1), Packet::Ack(zxid));
+    for counter in 1..=proposals {
+        let zxid = at(9, counter);
+        peer.propose(Time(0), zxid, [].into(), None).unwrap();
+    }
+    outputs(&mut peer);
+    peer
+}

@@ -107,9 +107,8 @@ impl Leader {
 #[cfg(test)]
 mod tests {
     use crate::Peer;
-    use crate::leader::synchronise::tests::established;
     use crate::output::{LinkId, Output};
-    use crate::testing::{at, introduce_from, outputs};
+    use crate::testing::{at, established, introduce_from, outputs};
     use crate::time::Time;
     use core::time::Duration;
     use grevy_proto::Zxid;

@@ -420,4 +420,4 @@ fn pair(LogEntry { zxid, bytes }: LogEntry) -> [Packet; 2] {
 }
 
 #[cfg(test)]
-pub(super) mod tests;
+mod tests;

@@ -23,6 +23,8 @@ impl Peer {
         self.hear_past(now, from, message);
         self.hear_behind_link(from);
         self.hear_answer(now, from, message);
+        let result = self.outbid_version(from, message);
+        self.judge(now, result);
         match self.role {
             Role::Draining { .. } => self.heard.hear(now, from, message),
             Role::Leading(_) | Role::Learning(_) => {

@@ -1,9 +1,8 @@
 use super::{PAUSE, SLICE_BYTES};
 use crate::Peer;
 use crate::history::LogEntry;
-use crate::leader::synchronise::tests::established;
 use crate::output::{LinkId, Output};
-use crate::testing::{at, introduce_from, learner_info, outputs};
+use crate::testing::{at, established, introduce_from, learner_info, outputs};
 use crate::time::Time;
 use alloc::sync::Arc;
 use alloc::vec::Vec;

@@ -1,8 +1,7 @@
-use crate::leader::synchronise::tests::established;
 use crate::output::{LinkId, Output};
 use crate::past::{Holds, Past};
 use crate::testing::{
-    at, elected, introduce, introduce_from, introduce_grevy, outputs, save, warnings,
+    at, elected, established, introduce, introduce_from, introduce_grevy, outputs, save, warnings,
 };
 use crate::time::Time;
 use core::time::Duration;
@@ -144,7 +143,7 @@ fn a_leader_takes_a_later_epoch_for_a_voter_whose_other_history_makes_way() {
 
 #[test]
 fn a_silent_join_does_not_keep_its_server_out() {
-    let mut peer = crate::leader::synchronise::tests::established(0);
+    let mut peer = established(0);
     peer.common.timing.init = SECOND * 3600;
     for link in 10..=13 {
         introduce_grevy(&mut peer, Time(0), LinkId(link), 3, 1);
@@ -159,7 +158,7 @@ fn a_silent_join_does_not_keep_its_server_out() {
 
 #[test]
 fn a_snapshot_that_stands_still_does_not_keep_its_server_out() {
-    let mut peer = crate::leader::synchronise::tests::established(0);
+    let mut peer = established(0);
     peer.common.timing.init = SECOND * 3600;
     for link in 10..=13 {
         introduce_grevy(&mut peer, Time(0), LinkId(link), 3, 1);

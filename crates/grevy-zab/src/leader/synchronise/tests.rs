@@ -2,7 +2,8 @@ use crate::common::Epochs;
 use crate::membership::EnsembleMembers;
 use crate::output::{LinkId, Output, Part};
 use crate::testing::{
-    at, elect, elected, follower, introduce_from, learner_info, member_of, outputs, save,
+    at, elect, elected, established, follower, introduce_from, leader, leader_after, learner_info,
+    member_of, outputs, save,
 };
 use crate::time::Time;
 use alloc::format;
@@ -100,26 +101,6 @@ fn unapplied_transactions_that_both_may_have_outlive_a_crash_behind_a_snapshot()
     }
 }
 
-/// Has the leader wait for a quorum to take over its history.
-fn leader(peer: crate::Peer) -> crate::Peer {
-    leader_after(peer, Epoch(8))
-}
-
-/// Establishes the leader in the epoch after the one that its supporter has accepted.
-fn leader_after(mut peer: crate::Peer, Epoch(accepted): Epoch) -> crate::Peer {
-    let (last_zxid, link) = (peer.last(), LinkId(1));
-    let supporter = if peer.id().0 == 1 { 2 } else { 1 };
-    introduce_from(&mut peer, Time(0), link, supporter, accepted);
-    save(&mut peer);
-    let accepted = Packet::AckEpoch {
-        last_zxid,
-        current_epoch: Some(Epoch(1)),
-    };
-    peer.handle_packet(Time(0), link, accepted);
-    save(&mut peer);
-    peer
-}
-
 /// Server 1, which has lost its leader while `count` proposals were not known to be committed, and
 /// is elected.
 fn with_proposals(count: u32) -> crate::Peer {
@@ -161,20 +142,6 @@ fn a_leader_without_a_vote_in_its_configuration_gives_way() {
         assert!(outputs.contains(&serves));
         assert_eq!(peer.leads(), !gives_way);
     }
-}
-
-/// Server 2, established in epoch 9 by server 1, which is behind link 1. The leader has proposed so
-/// many transactions.
-pub(in crate::leader) fn established(proposals: u32) -> crate::Peer {
-    let mut peer = leader(elected(at(1, 3), at(1, 7)));
-    let zxid = at(9, 0);
-    peer.handle_packet(Time(0), LinkId(1), Packet::Ack(zxid));
-    for counter in 1..=proposals {
-        let zxid = at(9, counter);
-        peer.propose(Time(0), zxid, [].into(), None).unwrap();
-    }
-    outputs(&mut peer);
-    peer
 }
 
 #[test]
