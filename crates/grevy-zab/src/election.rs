@@ -465,7 +465,8 @@ impl Election {
         let lacks_history = self.awaits_history() && vote.zxid <= Zxid::ZERO;
         let may_lead = self.memberships.committed().quorum.weight(vote.leader) > 0
             && !self.is_withdrawn(vote.leader);
-        may_lead && !lacks_history && !self.shuns(vote.leader) && !self.is_excluded(vote.leader)
+        let is_refused = self.is_excluded(vote.leader) || self.is_no_heir(vote);
+        may_lead && !lacks_history && !self.shuns(vote.leader) && !is_refused
     }
 
     /// Answers a server that asks in vain: one that does not vote, or is in a round that is over.

@@ -564,8 +564,9 @@ impl Peer {
                 } => {
                     self.emptied = election.trusts() && !established_elsewhere;
                     // If clients have written, the number decides that the leader tells.
-                    self.common.makes_way =
-                        !self.common.is_written() && election.is_outdone(self.common.me);
+                    self.common.makes_way = !self.common.is_written()
+                        && election.is_outdone(self.common.me)
+                        && !election.is_no_heir(&vote);
                     if !established_elsewhere {
                         self.warn_of_remains(vote.leader, vote.zxid);
                     }

@@ -80,6 +80,17 @@ impl Election {
         })
     }
 
+    /// Whether this server makes way, but not for the candidate of `vote`, whose history is shorter than the one here.
+    /// The claim to have nothing would hide acknowledged sessions from that candidate.
+    pub(crate) fn is_no_heir(&self, vote: &Vote) -> bool {
+        let me = &self.candidate;
+        let both = self.past.as_ref().zip(self.pasts.get(&vote.leader));
+        let is_heir =
+            both.is_some_and(|(own, past)| past.outdoes(me.id, own) || past.outgrows(own));
+        let is_shorter = (vote.epoch, vote.zxid) < (me.epoch, me.zxid);
+        vote.leader != me.id && is_shorter && !is_heir && self.is_outdone(me.id)
+    }
+
     /// Ends the wait for silent voters.
     pub(super) fn end_patience(&mut self) {
         let rejected = self.rejected();

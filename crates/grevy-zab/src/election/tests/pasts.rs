@@ -415,6 +415,18 @@ fn blank_servers_stop_waiting_for_a_silent_one_only_if_that_has_their_history() 
     }
 }
 
+/// Server 3 has logged the first write, and is silent. Server 2 has logged another one in an earlier epoch.
+#[test]
+fn a_blank_server_that_makes_way_elects_nobody_who_lacks_its_sessions() {
+    let mut election = start(3, VoterStatus::Normal);
+    election.know(past_end(Holds::Sessions, 1, 5), []);
+    hear(&mut election, 3, "1.6.3@0", &past_end(Holds::Data, 1, 6));
+    hear(&mut election, 2, "0.4.2@1", &past_end(Holds::Data, 0, 4));
+    assert_eq!(*election.proposal(), vote("0.0.1@1"));
+    hear(&mut election, 3, "1.6.3@1", &past_end(Holds::Data, 1, 6));
+    assert_eq!(*election.proposal(), vote("1.6.3@1"));
+}
+
 /// Server 3 was empty, got the data, and froze after telling only server 2.
 #[test]
 fn a_vote_for_a_filled_server_outweighs_only_a_summary_from_before_the_election() {
