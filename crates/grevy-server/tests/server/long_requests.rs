@@ -131,6 +131,38 @@ fn long_requests_are_seen_whole_and_answered_in_order() {
 }
 
 #[test]
+fn reads_that_wait_for_a_long_write_are_counted_once() {
+    let server = TestServer::new("counted-once", "4lw.commands.whitelist=mntr\n");
+    let (mut writer, mut reader) = (
+        Client::connect(server.address),
+        Client::connect(server.address),
+    );
+    writer.create("/n", b"", 0);
+    writer.create_all("/n", (0..ZNODES).map(|number| format!("{number:04}")));
+    let mut gets = 0;
+    std::thread::scope(|scope| {
+        let writes = scope.spawn(|| {
+            for round in 1..=4 * ROUNDS {
+                let frame = set_all(1, &[round]);
+                writer.stream.write_all(&frame).expect("it is taken");
+                writer.receive();
+            }
+        });
+        while !writes.is_finished() {
+            assert_eq!(reader.get(&path(0)), ErrorCode::Ok);
+            gets += 1;
+        }
+    });
+    // A worker counts a batch before it answers the next one.
+    reader.ping();
+    let mntr = server.word(b"mntr");
+    assert!(
+        mntr.contains(&format!("zk_op_count_get_data\t{gets}\n")),
+        "{gets} in {mntr}"
+    );
+}
+
+#[test]
 fn very_long_writes_at_all_servers_at_once_take_effect() {
     let ensemble = Ensemble::new("turns", "");
     let mut client = ensemble.client(1);

@@ -192,11 +192,14 @@ impl<'b> Frames<'_, 'b> {
                 self.asked.next = next;
                 break;
             }
-            operations.count(number);
             let searched = |op| cost::searched(op, frame, &self.wire.conn, self.view);
             self.asked.hidden += op.map_or(0, searched);
             let answered = self.wire.conn.buffer().len();
-            let goes_on = self.handle(frame) && !self.is_apart();
+            let is_handled = self.handle(frame);
+            if is_handled {
+                operations.count(number);
+            }
+            let goes_on = is_handled && !self.is_apart();
             if matches!(op, Some(OpCode::Auth | OpCode::Sasl)) {
                 self.client.count_logins(self.wire);
             }
