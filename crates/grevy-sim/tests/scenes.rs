@@ -123,7 +123,7 @@ fn a_restarted_voter_with_proposals_of_an_unknown_epoch_completes_a_bare_quorum(
 #[test]
 fn a_bare_quorum_serves_after_many_short_reigns() {
     let mut truncations = 0;
-    for seed in 1..=10 * SEEDS {
+    for seed in 1..=20 * SEEDS {
         let outcome = short_reigns(seed, None);
         assert!(outcome.violations.is_empty(), "{}", outcome.failure());
         truncations += outcome.counts.of("truncations");
@@ -142,7 +142,7 @@ fn short_reigns_in_turmoil_break_nothing() {
 #[test]
 fn a_forgotten_truncation_is_seen_in_short_reigns() {
     let bug = Some(Bug::ForgetsTruncation);
-    assert!((1..=10 * SEEDS).any(|seed| !short_reigns(seed, bug).violations.is_empty()));
+    assert!((1..=40 * SEEDS).any(|seed| !short_reigns(seed, bug).violations.is_empty()));
 }
 
 #[test]

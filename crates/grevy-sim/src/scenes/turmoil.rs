@@ -86,11 +86,14 @@ pub fn short_reigns_in_turmoil(seed: u64) -> Outcome {
 }
 
 fn run(seed: u64, bug: Option<Bug>, print: bool, has_reigns: bool) -> Outcome {
-    let options = Options {
+    let mut options = Options {
         bug,
         print,
         ..draw(seed)
     };
+    if let Some(it) = &mut options.ensemble {
+        it.changes |= has_reigns && it.reconfig && !it.grouped && seed.is_multiple_of(2);
+    }
     let changes = options.ensemble.as_ref().is_some_and(|it| it.changes);
     let grows = options.ensemble.as_ref().is_some_and(|it| it.grows);
     let init_limit = options.tick * options.ensemble.as_ref().map_or(0, |it| it.init_ticks);
