@@ -124,6 +124,11 @@ impl Past {
         matches!(self.holds, Holds::Traces | Holds::Data)
     }
 
+    /// Whether both summaries are of one ensemble's numbered history.
+    pub fn shares_number(&self, other: &Self) -> bool {
+        self.origin.number > Origin::BEGUN_ALONE && self.origin.number == other.origin.number
+    }
+
     /// Whether the teller's process has last served in this epoch.
     pub fn has_served_in(&self, epoch: Epoch) -> bool {
         self.served_in == epoch && epoch > Epoch(0)

@@ -564,9 +564,8 @@ impl Peer {
                 } => {
                     self.emptied = election.trusts() && !established_elsewhere;
                     // If clients have written, the number decides that the leader tells.
-                    self.common.makes_way = !self.common.is_written()
-                        && election.is_outdone(self.common.me)
-                        && !election.is_no_heir(&vote);
+                    self.common.makes_way =
+                        !self.common.is_written() && election.makes_way_for(&vote);
                     if !established_elsewhere {
                         self.warn_of_remains(vote.leader, vote.zxid);
                     }

@@ -5,7 +5,7 @@
 use super::Election;
 use super::candidate::VoterStatus;
 use super::vote::{Record, Vote};
-use crate::past::{Holds, Origin, Past, Voters, differ};
+use crate::past::{Holds, Past, Voters, differ};
 use crate::time::Time;
 use alloc::collections::BTreeSet;
 use grevy_proto::election::{Notification, PeerState};
@@ -73,22 +73,38 @@ impl Election {
             let outdoes = || past.outdoes(server, blank) && !self.has_newer(blank, past);
             let outgrows = || past.outgrows(blank) && (past.is_written() || all_are_there());
             // Within one history, a quorum has all that was acknowledged. The other server may be frozen, so the votes decide in the end.
-            let number = past.origin.number;
-            let is_same = number > Origin::BEGUN_ALONE && number == blank.origin.number;
-            let is_awaited = !is_same || self.patience.is_some();
+            let is_awaited = !past.shares_number(blank) || self.patience.is_some();
             is_awaited && !self.cannot_reach(*other) && (outdoes() || outgrows())
         })
     }
 
+    /// Whether this server claims to have nothing when it joins the leader of `vote`, so that it gets a snapshot.
+    /// Within one history, only an heir needs that. Another leader's snapshot may lack acknowledged sessions.
+    pub(crate) fn makes_way_for(&self, vote: &Vote) -> bool {
+        let both = self.past.as_ref().zip(self.pasts.get(&vote.leader));
+        let is_same = both.is_some_and(|(own, past)| own.shares_number(past));
+        let is_ordinary = (is_same || self.is_shorter(vote)) && !self.is_heir(vote.leader);
+        self.is_outdone(self.candidate.id) && !is_ordinary
+    }
+
     /// Whether this server makes way, but not for the candidate of `vote`, whose history is shorter than the one here.
     /// The claim to have nothing would hide acknowledged sessions from that candidate.
-    pub(crate) fn is_no_heir(&self, vote: &Vote) -> bool {
-        let me = &self.candidate;
-        let both = self.past.as_ref().zip(self.pasts.get(&vote.leader));
-        let is_heir =
-            both.is_some_and(|(own, past)| past.outdoes(me.id, own) || past.outgrows(own));
-        let is_shorter = (vote.epoch, vote.zxid) < (me.epoch, me.zxid);
-        vote.leader != me.id && is_shorter && !is_heir && self.is_outdone(me.id)
+    pub(super) fn is_no_heir(&self, vote: &Vote) -> bool {
+        let me = self.candidate.id;
+        vote.leader != me
+            && self.is_shorter(vote)
+            && !self.is_heir(vote.leader)
+            && self.is_outdone(me)
+    }
+
+    /// Whether `server` has data for which this server's history makes way.
+    fn is_heir(&self, server: ServerId) -> bool {
+        let both = self.past.as_ref().zip(self.pasts.get(&server));
+        both.is_some_and(|(own, past)| past.outdoes(self.candidate.id, own) || past.outgrows(own))
+    }
+
+    fn is_shorter(&self, vote: &Vote) -> bool {
+        (vote.epoch, vote.zxid) < (self.candidate.epoch, self.candidate.zxid)
     }
 
     /// Ends the wait for silent voters.
@@ -330,7 +346,12 @@ impl Election {
         let has_more = |server: ServerId, past: &Past| {
             let length = |past: &Past| (past.epoch, past.end);
             let has_weight = self.memberships.committed().quorum.weight(server) > 0;
-            let matters = self.cannot_reach(server) || has_weight && past.holds == Holds::Data;
+            // A blank server that makes way for a third one votes as if it had nothing.
+            let has_sessions = past.holds == Holds::Sessions
+                && past.shares_number(known)
+                && !known.outdoes(server, past);
+            let has_content = past.holds == Holds::Data || has_sessions;
+            let matters = self.cannot_reach(server) || has_weight && has_content;
             matters && known.end.is_some() && length(past) > length(known)
         };
         let brings = |server: ServerId| {

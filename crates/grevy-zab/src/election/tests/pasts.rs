@@ -35,6 +35,12 @@ fn past_end(holds: Holds, epoch: i64, end: i64) -> Past {
     }
 }
 
+fn numbered(number: u64, holds: Holds, epoch: i64, end: i64) -> Past {
+    let mut past = past_end(holds, epoch, end);
+    past.origin.number = number;
+    past
+}
+
 /// Server 1 of three, which is empty.
 fn empty() -> Election {
     let mut election = start(3, VoterStatus::Empty);
@@ -386,20 +392,15 @@ fn a_new_server_that_awaits_a_history_goes_back_to_an_earlier_round() {
 /// Server 3 alone has logged the first write, and is frozen since an earlier round.
 #[test]
 fn blank_servers_stop_waiting_for_a_silent_one_only_if_that_has_their_history() {
-    let numbered = |number, holds, end| {
-        let mut past = past_end(holds, 1, end);
-        past.origin.number = number;
-        past
-    };
     for (number, expected) in [(77, true), (78, false)] {
         let mut election = start(3, VoterStatus::Normal);
-        let blank = numbered(77, Holds::Sessions, 5);
+        let blank = numbered(77, Holds::Sessions, 1, 5);
         election.know(blank.clone(), []);
         hear(
             &mut election,
             3,
             "1.6.3@0",
-            &numbered(number, Holds::Data, 6),
+            &numbered(number, Holds::Data, 1, 6),
         );
         hear(&mut election, 2, "1.5.2@1", &blank);
         let end = at(0) + CONFIG.begin_wait + CONFIG.finalize_wait;
@@ -425,6 +426,46 @@ fn a_blank_server_that_makes_way_elects_nobody_who_lacks_its_sessions() {
     assert_eq!(*election.proposal(), vote("0.0.1@1"));
     hear(&mut election, 3, "1.6.3@1", &past_end(Holds::Data, 1, 6));
     assert_eq!(*election.proposal(), vote("1.6.3@1"));
+}
+
+/// Server 3 has logged the first write. Server 2 is blank, and has entered a later epoch.
+#[test]
+fn within_one_history_a_blank_server_claims_to_have_nothing_only_before_an_heir() {
+    for (number, expected) in [(77, false), (78, true)] {
+        let mut election = start(3, VoterStatus::Normal);
+        election.know(numbered(77, Holds::Sessions, 1, 5), []);
+        let later = numbered(number, Holds::Sessions, 2, 5);
+        hear(
+            &mut election,
+            3,
+            "1.6.3@0",
+            &numbered(77, Holds::Data, 1, 6),
+        );
+        hear(&mut election, 2, "2.5.2@0", &later);
+        assert!(election.makes_way_for(&vote("1.6.3@1")));
+        assert_eq!(election.makes_way_for(&vote("2.5.2@1")), expected);
+    }
+}
+
+/// Server 3 makes way for a server that only it hears, and so hides its history in its vote.
+#[test]
+fn an_emptied_server_elects_nobody_who_lacks_the_sessions_of_a_blank_one() {
+    for (end, expected) in [(4, true), (5, false)] {
+        let mut election = empty();
+        hear(
+            &mut election,
+            2,
+            "1.4.2@1",
+            &numbered(77, Holds::Sessions, 1, 4),
+        );
+        hear(
+            &mut election,
+            3,
+            "0.0.3@1",
+            &numbered(77, Holds::Sessions, 1, end),
+        );
+        assert_eq!(election.proposal().leader == ServerId(2), expected, "{end}");
+    }
 }
 
 /// Server 3 was empty, got the data, and froze after telling only server 2.
