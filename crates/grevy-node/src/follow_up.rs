@@ -73,6 +73,7 @@ impl Node {
     /// Orders a tree with all logged transactions. A truncation at the log's end removes nothing.
     fn reload(&mut self, now: Now) {
         let to = self.peer.last();
+        self.forget_closed_upgrades();
         self.start_over(now, to, &[]);
         self.applied = to;
         self.outputs

@@ -367,6 +367,18 @@ impl Node {
         }
     }
 
+    /// Forgets upgrades of sessions that a queued transaction closes, before a rebuilt tree takes the place of the queue.
+    /// Otherwise such a session would pass for one that was never opened.
+    pub(crate) fn forget_closed_upgrades(&mut self) {
+        for queued in &self.queue {
+            if let Queued::Txn { header, .. } = queued
+                && header.op == OpCode::CloseSession.wire()
+            {
+                self.local.upgrading.remove(&header.session);
+            }
+        }
+    }
+
     /// Leaves it to the leader's history whether sessions exist whose upgrade began longer ago than their timeout.
     /// A snapshot without such a session does not tell whether it was never opened, or has expired (P18).
     pub(crate) fn forget_old_upgrades(&mut self, now: Time) {

@@ -47,6 +47,7 @@ impl Node {
     /// tree was rebuilt from all of it.
     pub fn truncation_refused(&mut self, now: Now, zxid: Zxid, why: &str) {
         if self.failure.is_none() {
+            self.forget_closed_upgrades();
             self.queue.clear();
             self.queued = zxid;
             self.applied = zxid;

@@ -347,6 +347,31 @@ fn a_session_that_became_global_and_expired_stays_ended_after_a_snapshot() {
 }
 
 #[test]
+fn a_session_that_became_global_and_was_closed_stays_ended_in_a_rebuilt_tree() {
+    let mut unapplied = 0;
+    for seed in 1..40 {
+        let mut cluster = started(seed, true);
+        let at = (cluster.leader().unwrap() + 1) % 3;
+        let (client, session) = connect(&mut cluster, at);
+        let (logged, applied) = (cluster.logged(at), cluster.last_zxid(at));
+        create_ephemeral(&mut cluster, at, client, "/e");
+        cluster.request(at, client, OpCode::CloseSession, &[]);
+        cluster.run_until("its end", SECONDS, |c| c.logged(at) == logged + 3);
+        unapplied += usize::from(cluster.last_zxid(at) == applied);
+        cluster.isolate(at, true);
+        cluster.run_for(Duration::from_millis(10));
+        cluster.refuse_truncation(at);
+        cluster.isolate(at, false);
+        cluster.all_serve(SECONDS);
+        let again = cluster.resume(at, session);
+        cluster.run_for(Duration::from_millis(100));
+        let refused = Some(CloseReason::SessionRefused(session));
+        assert_eq!(cluster.closing(at, again), refused, "seed {seed}");
+    }
+    assert!(unapplied > 0);
+}
+
+#[test]
 fn a_local_session_that_is_resumed_in_time_survives_the_wait_for_its_leader() {
     let mut cluster = started(1, false);
     let at = (cluster.leader().unwrap() + 1) % 3;

@@ -41,6 +41,16 @@ impl Cluster {
         });
     }
 
+    /// Gives the server a tree with all logged transactions, as after a truncation that its files refuse.
+    pub fn refuse_truncation(&mut self, at: usize) {
+        let tree = rebuild_tree(&self.servers[at].disk);
+        let last = tree.last_zxid();
+        self.run(at).tree = tree;
+        self.call(at, |node, now, _, _| {
+            node.truncation_refused(now, last, "no way there");
+        });
+    }
+
     /// Tells the server for how long its snapshot has waited for the disk.
     pub fn report_snapshot_stall(&mut self, at: usize, lasted: Duration) {
         self.call(at, |node, _, _, _| node.snapshot_stalled(lasted));
