@@ -23,7 +23,7 @@ pub enum Output {
     Truncate {
         /// The last transaction that stays.
         to: Zxid,
-        /// Whether the tree must be rebuilt from the storage. It has some of the removed transactions, or must get all others.
+        /// Whether the tree must be rebuilt from the storage, so that it has exactly the transactions up to `to`.
         rebuild: bool,
     },
     /// Begin a new log file with the next entry. A snapshot of the state before it will follow.

@@ -87,6 +87,8 @@ pub(crate) struct Common {
     /// Whether a snapshot of the leader's must replace state and history: they do not match, or the
     /// history cannot be made the leader's.
     pub distrusted: bool,
+    /// Whether files were deleted, so that a part of the history is only in memory.
+    pub lacks_files: bool,
     /// The last transaction of which a Java server's snapshot may have brought a part, or a later one.
     pub fuzzy_until: Zxid,
     /// Epochs that others had accepted when this server first claimed to lead.

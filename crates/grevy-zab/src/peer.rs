@@ -283,6 +283,7 @@ impl Peer {
                 leader_confirms: false,
                 durable: last,
                 distrusted: false,
+                lacks_files: false,
                 fuzzy_until: Zxid::ZERO,
                 evidence: Evidence::default(),
                 least_epoch: Epoch(0),
@@ -468,7 +469,7 @@ impl Peer {
         {
             self.hoped_at = now;
         }
-        self.must_reload |= matches!(&self.role, Role::Leading(leader) if leader.lacks_state());
+        self.must_reload |= matches!(&self.role, Role::Leading(it) if it.lacks_state(&self.common));
         match core::mem::replace(&mut self.role, Role::Draining { until }) {
             Role::Leading(leader) => leader.end(&mut self.common, &why),
             Role::Learning(learner) => learner.end(&mut self.common, &why),
@@ -507,7 +508,7 @@ impl Peer {
         if !self.common.is_settled() || now < *until {
             return;
         }
-        if core::mem::take(&mut self.must_reload) {
+        if core::mem::take(&mut self.must_reload) && !self.common.lacks_files {
             return self.reload();
         }
         let candidate = Candidate {

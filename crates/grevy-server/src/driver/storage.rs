@@ -113,6 +113,10 @@ impl Reports for Driver {
         self.with_node(|node, _| node.files_lost(&mut self.tree.write()));
     }
 
+    fn files_replaced(&self) {
+        self.with_node(|node, _| node.files_replaced());
+    }
+
     fn snapshot_readable(&self) {
         let now = self.clock.now();
         self.with_node(|node, _| node.snapshot_readable(now));

@@ -147,7 +147,9 @@ impl Lookout {
         if is_written && !self.scout.is_outdated() {
             info!("all data is on the disk again");
             needed.snapshot = None;
+            drop(needed);
             self.orders.done(Instant::now());
+            shared.node.files_replaced();
         } else if !is_written && self.orders.are_due(Instant::now()) {
             drop(needed);
             shared.node.files_lost();

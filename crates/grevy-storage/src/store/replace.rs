@@ -31,7 +31,7 @@ impl Store {
 
     /// Like [`truncate`](Self::truncate), and calls `first` before anything is lost: as soon as it
     /// is certain that the transactions can be taken back. That says what becomes of them.
-    /// There is no call if nothing is above `to`.
+    /// Skips `first` if nothing is above `to`.
     pub fn truncate_after(
         &self,
         log: &mut Log,

@@ -53,7 +53,7 @@ impl Leader {
             let text = "too few of the connected servers can accept this server as leader";
             return Err(RoleEnded(text.into()));
         }
-        if self.lacks_state() && !self.may_do_without(common, &self.beyond_state) {
+        if self.lacks_state(common) && !self.may_do_without(common, &self.beyond_state) {
             let text = "the quorum needs a snapshot with transactions that are not applied here";
             return Err(RoleEnded(text.into()));
         }

@@ -126,9 +126,9 @@ impl Leader {
         }
     }
 
-    /// Whether this leader might be established if its state had all of its history.
-    pub fn lacks_state(&self) -> bool {
-        !self.beyond_state.is_empty() && !self.is_established()
+    /// Whether this leader might be established if it loaded all of its history from the files.
+    pub fn lacks_state(&self, common: &Common) -> bool {
+        !self.beyond_state.is_empty() && !self.is_established() && !common.lacks_files
     }
 
     /// Returns where a log that ends at `last` ends without the former leader's proposals that this leader never got.

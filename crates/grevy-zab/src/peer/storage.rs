@@ -105,6 +105,11 @@ impl Peer {
         }
     }
 
+    /// Sets whether a part of the history is only in memory, because files were deleted. No [`Output::Reload`] is ordered meanwhile.
+    pub fn set_lacks_files(&mut self, lacks_files: bool) {
+        self.common.lacks_files = lacks_files;
+    }
+
     /// Orders a state with all of the history, as after a start. A leader may still take the further transactions back.
     pub(super) fn reload(&mut self) {
         let common = &mut self.common;

@@ -31,6 +31,8 @@ pub(super) enum RewriteError {
     Aside(DiskError),
     Truncate(Zxid, LogError),
     Rebuild(RecoverError),
+    /// The files end at the first zxid, and should reach the second.
+    Short(Zxid, Zxid),
     Load(SnapshotError),
     Install(DiskError),
     Origin(EpochError),
@@ -54,7 +56,7 @@ impl RewriteError {
             Self::Aside(error) | Self::Install(error) | Self::Origin(EpochError::Disk(error)) => {
                 error.is_full()
             }
-            Self::Origin(_) | Self::Load(_) => false,
+            Self::Origin(_) | Self::Load(_) | Self::Short(..) => false,
         }
     }
 }
@@ -68,6 +70,11 @@ impl fmt::Display for RewriteError {
             Self::Rebuild(error) => {
                 write!(f, "cannot rebuild the state from the storage: {error}")
             }
+            Self::Short(end, needed) => write!(
+                f,
+                "cannot rebuild the state from the storage: the files end at {end} instead of {needed}. \
+                 If somebody has deleted logs, put them back, or empty this server"
+            ),
             Self::Load(SnapshotError::Body(error)) => write!(
                 f,
                 "cannot load the leader's snapshot: {error}. If that repeats, check the leader's files with `grevy verify`"
@@ -106,6 +113,7 @@ pub(super) fn truncate(
     rebuild: bool,
 ) -> Result<Truncated, RewriteError> {
     let quiet = shared.stop_snapshot();
+    let is_reload = rebuild && to == files.log.last_zxid();
     let set_aside = |log: &Log| aside::before_truncation(shared, log, to);
     let truncated = shared.store.truncate_after(&mut files.log, to, set_aside);
     let refused = match truncated {
@@ -125,6 +133,10 @@ pub(super) fn truncate(
         let advanced = || shared.node.load_advanced();
         let recovered = recovery::reload(&shared.config, &shared.store, config, advanced);
         let (tree, reopened, snapshot) = recovered.map_err(RewriteError::Rebuild)?;
+        // Somebody may have deleted a log since the last look. The node would go on with a gap.
+        if is_reload && tree.last_zxid() < to {
+            return Err(RewriteError::Short(tree.last_zxid(), to));
+        }
         // The truncation may have removed a newer snapshot, which must not count as deleted by somebody else.
         if let Some(snapshot) = snapshot {
             shared.snapshots.loaded(snapshot);

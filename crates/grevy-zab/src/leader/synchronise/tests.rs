@@ -101,6 +101,20 @@ fn unapplied_transactions_that_both_may_have_outlive_a_crash_behind_a_snapshot()
     }
 }
 
+#[test]
+fn a_leader_reloads_its_state_only_from_complete_files() {
+    for lacks_files in [false, true] {
+        let mut peer = leader(with_proposals(2));
+        peer.handle_timeout(Time(0) + Duration::from_secs(10));
+        elect(&mut peer, 2);
+        let mut peer = leader_after(peer, Epoch(9));
+        peer.set_lacks_files(lacks_files);
+        assert_eq!(answer(&mut peer, LinkId(3), at(5, 2)), None);
+        peer.step_down(Time(0), "no quorum has formed");
+        assert_eq!(outputs(&mut peer).contains(&Output::Reload), !lacks_files);
+    }
+}
+
 /// Server 1, which has lost its leader while `count` proposals were not known to be committed, and
 /// is elected.
 fn with_proposals(count: u32) -> crate::Peer {
