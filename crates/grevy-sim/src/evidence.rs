@@ -175,6 +175,15 @@ impl Ledger {
         }
     }
 
+    /// Records that a truncation was impossible, and the history on the disk still ends at `last`.
+    pub(crate) fn not_truncated(&mut self, server: usize, last: i64, committed: i64) {
+        let evidence = &mut self.servers[server];
+        if let Some(replaced) = &evidence.replaced {
+            evidence.known = replaced.known.clone();
+        }
+        self.rewritten(server, last, committed);
+    }
+
     /// Records that a server has recovered the snapshot `loaded` and records of its logs up to
     /// `last`. All transactions up to `committed` are committed.
     pub fn recovered(

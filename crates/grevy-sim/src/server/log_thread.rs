@@ -410,7 +410,9 @@ impl Server {
             let is_entry = |item: &Item| matches!(item, Item::Append { .. });
             run.log.queue.retain(|item| !is_entry(item));
             run.log.batch.retain(|item| !is_entry(item));
-            let last = run.tree.last_zxid();
+            let (last, committed) = (run.tree.last_zxid(), ctx.history.last());
+            let ledger = &mut ctx.history.ledger;
+            ledger.not_truncated(self.index, last.0, committed);
             self.with_node(ctx, |node, _, _| node.truncation_refused(now, last, &why));
             return Ok(());
         }
