@@ -167,7 +167,8 @@ impl Leader {
     fn locks_out(&self, common: &Common, server: ServerId, accepted: Epoch) -> bool {
         let is_behind = |past: &Past| {
             let is_whole = past.run != 0 && past.holds != Holds::Remains;
-            let makes_way = past.holds != Holds::Data && common.written == Written::Data;
+            let makes_way = past.holds == Holds::Nothing
+                || past.holds != Holds::Data && common.written == Written::Data;
             is_whole
                 && (makes_way || !differ(past.origin.number, common.number))
                 && past.epoch < i64::from(self.epoch.0)

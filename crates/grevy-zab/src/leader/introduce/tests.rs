@@ -1,5 +1,5 @@
 use crate::output::{LinkId, Output};
-use crate::past::{Holds, Past};
+use crate::past::{Holds, Past, Written};
 use crate::testing::{
     at, elected, established, introduce, introduce_from, introduce_grevy, outputs, save, warnings,
 };
@@ -125,19 +125,23 @@ fn the_next_epoch_is_one_that_all_members_can_follow() {
 
 #[test]
 fn a_leader_takes_a_later_epoch_for_a_voter_whose_other_history_makes_way() {
-    for (holds, steps_down) in [
-        (Holds::Sessions, true),
-        (Holds::Traces, true),
-        (Holds::Data, false),
+    for (written, holds, steps_down) in [
+        (Written::Data, Holds::Sessions, true),
+        (Written::Data, Holds::Traces, true),
+        (Written::Data, Holds::Data, false),
+        (Written::Nothing, Holds::Sessions, false),
+        // The voter has drawn its number in a failed attempt to lead.
+        (Written::Nothing, Holds::Nothing, true),
     ] {
         let mut peer = established(0);
+        peer.set_written(written);
         let mut past = Past::default();
         (past.holds, past.epoch, past.run) = (holds, 2, 7);
         (past.origin.number, peer.common.number) = (98, 99);
         peer.common.pasts.insert(ServerId(3), past);
         introduce_grevy(&mut peer, Time(0), LinkId(10), 3, 11);
         peer.handle_timeout(Time(0) + peer.common.timing.tick);
-        assert_eq!(!peer.leads(), steps_down, "{holds:?}");
+        assert_eq!(!peer.leads(), steps_down, "{written:?} {holds:?}");
     }
 }
 
