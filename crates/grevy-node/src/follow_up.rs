@@ -73,7 +73,6 @@ impl Node {
     /// Orders a tree with all logged transactions. A truncation at the log's end removes nothing.
     fn reload(&mut self, now: Now) {
         let to = self.peer.last();
-        self.forget_closed_upgrades();
         self.start_over(now, to, &[]);
         self.applied = to;
         self.outputs
@@ -82,6 +81,7 @@ impl Node {
 
     /// Replaces the queue, because a state at `zxid` takes the place of the tree.
     fn start_over(&mut self, now: Now, zxid: Zxid, kept: &[LogEntry]) {
+        self.forget_closed_upgrades();
         self.queue.clear();
         self.queued = zxid;
         self.revalidations.forget_homes();

@@ -367,7 +367,7 @@ impl Node {
         }
     }
 
-    /// Forgets upgrades of sessions that a queued transaction closes, before a rebuilt tree takes the place of the queue.
+    /// Forgets upgrades of sessions that a queued transaction closes, before another tree takes the place of the queue.
     /// Otherwise such a session would pass for one that was never opened.
     pub(crate) fn forget_closed_upgrades(&mut self) {
         for queued in &self.queue {

@@ -12,7 +12,17 @@ const SECONDS: Duration = Duration::from_secs(30);
 const EPHEMERAL: i32 = 1;
 
 fn started(seed: u64, upgrade: bool) -> Cluster {
+    start(Cluster::new(3, 1, seed), upgrade)
+}
+
+/// Starts a cluster that upgrades sessions, and sends each learner a snapshot.
+fn started_with_snapshots(seed: u64) -> Cluster {
     let mut cluster = Cluster::new(3, 1, seed);
+    cluster.always_snapshot = true;
+    start(cluster, true)
+}
+
+fn start(mut cluster: Cluster, upgrade: bool) -> Cluster {
     cluster.configure(|config| {
         config.local_sessions = true;
         config.upgrade_local_sessions = upgrade;
@@ -323,14 +333,7 @@ fn the_leader_s_own_local_sessions_outlive_its_leading() {
 
 #[test]
 fn a_session_that_became_global_and_expired_stays_ended_after_a_snapshot() {
-    let mut cluster = Cluster::new(3, 1, 1);
-    cluster.always_snapshot = true;
-    cluster.configure(|config| {
-        config.local_sessions = true;
-        config.upgrade_local_sessions = true;
-    });
-    cluster.start_all();
-    cluster.all_serve(SECONDS);
+    let mut cluster = started_with_snapshots(1);
     let (leader, observer) = (cluster.leader().unwrap(), 3);
     let (client, session) = connect(&mut cluster, observer);
     create_ephemeral(&mut cluster, observer, client, "/e");
@@ -347,10 +350,10 @@ fn a_session_that_became_global_and_expired_stays_ended_after_a_snapshot() {
 }
 
 #[test]
-fn a_session_that_became_global_and_was_closed_stays_ended_in_a_rebuilt_tree() {
+fn a_session_that_became_global_and_was_closed_stays_ended_in_a_replaced_tree() {
     let mut unapplied = 0;
     for seed in 1..40 {
-        let mut cluster = started(seed, true);
+        let mut cluster = started_with_snapshots(seed);
         let at = (cluster.leader().unwrap() + 1) % 3;
         let (client, session) = connect(&mut cluster, at);
         let (logged, applied) = (cluster.logged(at), cluster.last_zxid(at));
@@ -360,7 +363,9 @@ fn a_session_that_became_global_and_was_closed_stays_ended_in_a_rebuilt_tree() {
         unapplied += usize::from(cluster.last_zxid(at) == applied);
         cluster.isolate(at, true);
         cluster.run_for(Duration::from_millis(10));
-        cluster.refuse_truncation(at);
+        if seed.is_multiple_of(2) {
+            cluster.refuse_truncation(at);
+        }
         cluster.isolate(at, false);
         cluster.all_serve(SECONDS);
         let again = cluster.resume(at, session);
