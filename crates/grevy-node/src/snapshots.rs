@@ -86,15 +86,14 @@ impl Node {
 
     /// Has a snapshot taken of everything that is queued by now, because files were deleted.
     pub fn files_lost(&mut self, tree: &mut Tree) {
-        self.peer.set_lacks_files(true);
         self.txns_until_snapshot = 0;
         self.snapshot_is_required = true;
         self.count_towards_snapshot(tree);
     }
 
-    /// Reports that the files have all data again, after [`Self::files_lost`].
-    pub fn files_replaced(&mut self) {
-        self.peer.set_lacks_files(false);
+    /// See [`Peer::set_lacks_files`](crate::Peer::set_lacks_files).
+    pub fn set_lacks_files(&mut self, lacks_files: bool) {
+        self.peer.set_lacks_files(lacks_files);
     }
 
     /// Counts the transactions that the start has replayed from the log towards the next snapshot. Otherwise a server that

@@ -113,8 +113,8 @@ impl Reports for Driver {
         self.with_node(|node, _| node.files_lost(&mut self.tree.write()));
     }
 
-    fn files_replaced(&self) {
-        self.with_node(|node, _| node.files_replaced());
+    fn set_lacks_files(&self, lacks_files: bool) {
+        self.with_node(|node, _| node.set_lacks_files(lacks_files));
     }
 
     fn snapshot_readable(&self) {

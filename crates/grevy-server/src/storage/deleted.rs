@@ -49,6 +49,11 @@ impl Needed {
     pub(super) fn lacks_data(&self) -> bool {
         self.snapshot.is_some()
     }
+
+    /// Notes that the files do not lead to `last`. The server then writes its state before it ends.
+    pub(super) fn note_gap(&mut self, last: Zxid) {
+        self.snapshot = Some(last);
+    }
 }
 
 /// Looks for missing files while the log's thread runs.
@@ -147,11 +152,12 @@ impl Lookout {
         if is_written && !self.scout.is_outdated() {
             info!("all data is on the disk again");
             needed.snapshot = None;
-            drop(needed);
             self.orders.done(Instant::now());
-            shared.node.files_replaced();
-        } else if !is_written && self.orders.are_due(Instant::now()) {
-            drop(needed);
+        }
+        let lacks_files = needed.lacks_data();
+        drop(needed);
+        shared.node.set_lacks_files(lacks_files);
+        if !is_written && self.orders.are_due(Instant::now()) {
             shared.node.files_lost();
         }
     }

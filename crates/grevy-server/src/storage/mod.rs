@@ -65,8 +65,8 @@ pub trait Reports: Send + Sync {
     fn snapshot_done(&self, written: bool);
     /// Somebody has deleted files. The node orders a snapshot of everything.
     fn files_lost(&self);
-    /// The files have all data again.
-    fn files_replaced(&self);
+    /// Sets whether some data is only in memory, because files were deleted.
+    fn set_lacks_files(&self, lacks_files: bool);
     /// The snapshot that the node ordered has a file, which others may read while it grows.
     fn snapshot_readable(&self) {}
     /// Returns whether the snapshot should be finished soon, even if clients notice. Says no while the node is busy:

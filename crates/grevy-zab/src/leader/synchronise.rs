@@ -114,6 +114,11 @@ impl Leader {
                  of another ensemble, stop it and empty its data directory. Otherwise, if no \
                  quorum forms, start another voter"
             )),
+            Obstacle::Unapplied if common.lacks_files => common.warn(format!(
+                "server {number} needs a snapshot with transactions that this leader cannot load, \
+                 because files were deleted here; if no quorum forms, start another voter, or put \
+                 the files back and restart this server"
+            )),
             Obstacle::Unapplied => {
                 self.beyond_state
                     .extend(server.filter(|it| common.is_voter(*it)));

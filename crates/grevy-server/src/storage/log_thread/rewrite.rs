@@ -44,7 +44,9 @@ impl RewriteError {
     pub(super) fn concerns_disk(&self) -> bool {
         !matches!(
             self,
-            Self::Load(SnapshotError::Body(_)) | Self::Rebuild(RecoverError::Thread(_))
+            Self::Load(SnapshotError::Body(_))
+                | Self::Rebuild(RecoverError::Thread(_))
+                | Self::Short(..)
         )
     }
 
@@ -135,6 +137,7 @@ pub(super) fn truncate(
         let (tree, reopened, snapshot) = recovered.map_err(RewriteError::Rebuild)?;
         // Somebody may have deleted a log since the last look. The node would go on with a gap.
         if is_reload && tree.last_zxid() < to {
+            shared.needed.lock().note_gap(to);
             return Err(RewriteError::Short(tree.last_zxid(), to));
         }
         // The truncation may have removed a newer snapshot, which must not count as deleted by somebody else.
