@@ -12,6 +12,7 @@ use crate::reports::PlainLeader;
 use crate::signs::Sign;
 use crate::time::{Now, Time};
 use alloc::boxed::Box;
+use alloc::collections::btree_map::Entry;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
 use alloc::vec::Vec;
@@ -27,6 +28,8 @@ pub(crate) const MOVED: i32 = -1;
 pub(crate) struct Revalidations {
     /// Checks that the leader has not answered, oldest first.
     asked: VecDeque<SessionCheck>,
+    /// For sessions with such checks of observers: the link of the newest check, and their number.
+    relayed: BTreeMap<SessionId, (LinkId, usize)>,
     /// Where each session came in last: at an observer, or (`None`) at this server itself. To the leader all of
     /// these are one learner. An observer keeps its sessions when it connects again.
     homes: BTreeMap<SessionId, Option<ServerId>>,
@@ -58,6 +61,7 @@ impl Revalidations {
     /// still knows that the sessions are behind this server.
     pub fn forget_links(&mut self) {
         self.asked.clear();
+        self.relayed.clear();
         self.reports.clear();
     }
 
@@ -96,7 +100,43 @@ impl Revalidations {
         if !valid && !self.dropped.contains(&session) {
             self.forget(session);
         }
-        self.asked.remove(at)
+        let check = self.asked.remove(at)?;
+        if let (Some(_), Entry::Occupied(mut open)) = (check.observer, self.relayed.entry(session))
+        {
+            match open.get_mut() {
+                (_, 1) => drop(open.remove()),
+                (_, count) => *count -= 1,
+            }
+        }
+        Some(check)
+    }
+
+    /// Notes a check for the observer behind `link`.
+    fn push_relayed(&mut self, link: LinkId, session: SessionId, timeout: i32) {
+        let open = self.relayed.entry(session).or_insert((link, 0));
+        *open = (link, open.1 + 1);
+        self.asked.push_back(SessionCheck {
+            session,
+            timeout,
+            observer: Some(link),
+        });
+    }
+
+    /// Takes the session from an observer whose check on an earlier connection is still unanswered. The observer may have had another
+    /// master meanwhile. The late check would bring the session back here, and the write behind it could follow newer ones (P1).
+    fn disown_after_late_check(
+        &mut self,
+        link: LinkId,
+        session: SessionId,
+        observer: Option<ServerId>,
+    ) {
+        let is_late = self
+            .relayed
+            .get(&session)
+            .is_some_and(|(by, _)| *by != link);
+        if is_late && self.homes.get(&session) == Some(&observer) {
+            self.homes.insert(session, None);
+        }
     }
 
     /// Notes a session that comes in at an observer, as if a report had named it.
@@ -143,10 +183,13 @@ impl Node {
             return self.peer.send(leader, Packet::Request(request));
         }
         self.assume_home(link, request.session);
+        let observer = self.peer.observer(link);
+        self.revalidations
+            .disown_after_late_check(link, request.session, observer);
         // The session has moved back here, or to another observer. This request was sent before,
         // and the leader cannot tell these servers apart (P20).
         let home = self.revalidations.homes.get(&request.session);
-        if home.is_some_and(|home| *home != self.peer.observer(link)) {
+        if home.is_some_and(|home| *home != observer) {
             self.revalidations.dropped.insert(request.session);
             return self.tell_of_move(link, request.session);
         }
@@ -198,11 +241,7 @@ impl Node {
         self.cut_off_present(clients, session);
         let home = self.peer.observer(link);
         self.revalidations.move_home(session, home);
-        self.revalidations.asked.push_back(SessionCheck {
-            session,
-            timeout,
-            observer: Some(link),
-        });
+        self.revalidations.push_relayed(link, session, timeout);
         let packet = Packet::Revalidate { session, timeout };
         self.peer.send(leader, packet);
     }
@@ -299,5 +338,18 @@ mod tests {
             assert!(checks.take_check(session, session == open).is_some());
         }
         assert!(checks.homes.keys().eq([&open]));
+    }
+
+    #[test]
+    fn an_observer_loses_its_session_until_the_last_check_of_its_earlier_link_is_answered() {
+        let (session, observer) = (SessionId(1), Some(ServerId(4)));
+        for (answers, is_lost) in [(0, true), (1, true), (2, false)] {
+            let mut checks = Revalidations::default();
+            checks.move_home(session, observer);
+            (0..2).for_each(|_| checks.push_relayed(LinkId(1), session, 1000));
+            (0..answers).for_each(|_| _ = checks.take_check(session, true));
+            checks.disown_after_late_check(LinkId(2), session, observer);
+            assert_eq!(checks.is_here(session), is_lost, "{answers}");
+        }
     }
 }

@@ -111,6 +111,25 @@ fn an_upgrade_on_the_new_route_does_not_reopen_the_old_one() {
     assert!(cluster.exists(leader, "/new") && !cluster.exists(leader, "/late"));
 }
 
+/// The first master's check of the session would bring the session back there, right before the write.
+#[test]
+fn a_write_behind_a_late_check_of_its_session_takes_no_effect() {
+    let mut cluster = started(|_| {});
+    let leader = cluster.leader().unwrap();
+    let (_, session) = open(&mut cluster, OBSERVER);
+    cluster.held_up.insert((master(&cluster), leader));
+    let client = resume(&mut cluster, OBSERVER, session);
+    change_master(&mut cluster);
+    assert_eq!(cluster.session(OBSERVER, client), Some(session));
+    change_master(&mut cluster);
+    strand(&mut cluster, client, 0);
+    change_master(&mut cluster);
+    let client = resume(&mut cluster, OBSERVER, session);
+    assert!(writes(&mut cluster, OBSERVER, client, "/new"));
+    release(&mut cluster);
+    assert!(!cluster.exists(leader, "/late"));
+}
+
 #[test]
 fn an_idle_local_session_goes_on_writing_through_each_new_master() {
     let mut cluster = started(with_local_sessions);
