@@ -28,7 +28,7 @@ pub(crate) const MOVED: i32 = -1;
 pub(crate) struct Revalidations {
     /// Checks that the leader has not answered, oldest first.
     asked: VecDeque<SessionCheck>,
-    /// For sessions with such checks of observers: the link of the newest check, and their number.
+    /// The link of the newest check and the number of checks, for each session that observers have asked about.
     relayed: BTreeMap<SessionId, (LinkId, usize)>,
     /// Where each session came in last: at an observer, or (`None`) at this server itself. To the leader all of
     /// these are one learner. An observer keeps its sessions when it connects again.
@@ -184,8 +184,11 @@ impl Node {
         }
         self.assume_home(link, request.session);
         let observer = self.peer.observer(link);
-        self.revalidations
-            .disown_after_late_check(link, request.session, observer);
+        // Announced routes protect a local session, and a dropped upgrade would end the session.
+        if self.clock.knows(request.session) {
+            self.revalidations
+                .disown_after_late_check(link, request.session, observer);
+        }
         // The session has moved back here, or to another observer. This request was sent before,
         // and the leader cannot tell these servers apart (P20).
         let home = self.revalidations.homes.get(&request.session);

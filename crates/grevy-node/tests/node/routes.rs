@@ -130,6 +130,24 @@ fn a_write_behind_a_late_check_of_its_session_takes_no_effect() {
     assert!(!cluster.exists(leader, "/late"));
 }
 
+/// The observer cannot take back an upgrade that it has sent, so a dropped one would end the session.
+#[test]
+fn a_local_session_survives_its_upgrade_behind_a_late_check() {
+    let mut cluster = started(with_local_sessions);
+    let leader = cluster.leader().unwrap();
+    let (_, session) = open(&mut cluster, OBSERVER);
+    cluster.held_up.insert((master(&cluster), leader));
+    let client = resume(&mut cluster, OBSERVER, session);
+    change_master(&mut cluster);
+    assert_eq!(cluster.session(OBSERVER, client), Some(session));
+    change_master(&mut cluster);
+    strand(&mut cluster, client, EPHEMERAL);
+    release(&mut cluster);
+    let client = resume(&mut cluster, OBSERVER, session);
+    assert_eq!(cluster.session(OBSERVER, client), Some(session));
+    assert!(writes(&mut cluster, OBSERVER, client, "/new"));
+}
+
 #[test]
 fn an_idle_local_session_goes_on_writing_through_each_new_master() {
     let mut cluster = started(with_local_sessions);
