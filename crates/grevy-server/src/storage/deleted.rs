@@ -50,7 +50,7 @@ impl Needed {
         self.snapshot.is_some()
     }
 
-    /// Notes that the files do not lead to `last`. The server then writes its state before it ends.
+    /// Notes that the files do not lead to `last`. The server then writes its state before it ends, if that is still in memory.
     pub(super) fn note_gap(&mut self, last: Zxid) {
         self.snapshot = Some(last);
     }

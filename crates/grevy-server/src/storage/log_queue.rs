@@ -92,12 +92,13 @@ impl fmt::Debug for Received {
 }
 
 impl LogItem {
-    /// Whether the task may delete logs.
-    pub(super) fn rewrites(&self) -> bool {
-        matches!(
-            self,
-            Self::Truncate { .. } | Self::Install(..) | Self::TakeOver(..)
-        )
+    /// Whether these tasks may delete files of a log that ends at `last`. A truncation to the end of the log only reloads the state.
+    pub(super) fn may_delete_logs(batch: &[Self], last: Zxid) -> bool {
+        batch.iter().any(|item| match item {
+            Self::Truncate { to, .. } => *to != last || batch.iter().any(Self::is_entry),
+            Self::Install(..) | Self::TakeOver(..) => true,
+            _ => false,
+        })
     }
 
     /// Whether it has entries to be written.

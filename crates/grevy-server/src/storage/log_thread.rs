@@ -170,7 +170,7 @@ pub fn run(shared: &Arc<Shared>, mut files: Files, helpers: &mut Helpers) -> boo
         }
         began = Instant::now();
         // A failure in the same batch would leave the name of a deleted log behind.
-        if batch.iter().any(LogItem::rewrites) {
+        if LogItem::may_delete_logs(&batch, files.log.last_zxid()) {
             lookout.forget_log(shared);
         }
         match write(shared, files, helpers, batch.drain(..)) {

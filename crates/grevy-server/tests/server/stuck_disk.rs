@@ -326,6 +326,38 @@ fn an_older_log_that_is_deleted_after_a_failure_is_written_anew() {
 }
 
 #[test]
+fn files_that_are_deleted_right_before_a_reload_are_written_anew() {
+    let deletions: [&[&str]; 4] = [
+        &["log."],
+        &["log.", "grevy.durable"],
+        &["snapshot."],
+        &["log.", "snapshot.", "grevy.durable"],
+    ];
+    for prefixes in deletions {
+        let file = configure("server-reload-of-deleted");
+        let server = start(&file, RealDisk).expect("the server starts");
+        let storage = server.parts().storage.clone();
+        let running = Running::new(server);
+        Client::connect(running.address).create("/acknowledged", b"x", 0);
+        let data = fs::read_dir(file.with_file_name("data/version-2")).expect("its files");
+        for file in data.map(|file| file.expect("a file")) {
+            let name = file.file_name().into_string().expect("a name");
+            if prefixes.iter().any(|prefix| name.starts_with(prefix)) {
+                fs::remove_file(file.path()).expect("it is there");
+            }
+        }
+        let to = storage.tree.read().last_zxid();
+        storage.log.push(LogItem::Truncate { to, rebuild: true });
+        running.end();
+        drop(storage);
+        let running = Running::new(start_again(&file));
+        let found = Client::connect(running.address).get("/acknowledged");
+        assert_eq!(found, ErrorCode::Ok, "{prefixes:?}");
+        assert!(running.end());
+    }
+}
+
+#[test]
 fn copies_of_replaced_data_make_room_on_a_full_disk() {
     let file = configure("server-full-of-copies");
     let copies = file.with_file_name("data").join("set-aside");
