@@ -17,6 +17,7 @@ static SECURED: RwLock<Option<(SocketAddr, Arc<ClientConfig>)>> = RwLock::new(No
 pub fn expect_at(server: SocketAddr, certificate: CertificateDer<'static>) -> Result<()> {
     let mut roots = RootCertStore::empty();
     roots.add(certificate)?;
+    #[expect(deprecated, reason = "ring builds without further tools")]
     let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)

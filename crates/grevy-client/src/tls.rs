@@ -223,6 +223,7 @@ fn builder(
     if store.is_empty() {
         return Err(TlsError::NoRoots);
     }
+    #[expect(deprecated, reason = "ring builds without further tools")]
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .map_err(TlsError::Unusable)?;

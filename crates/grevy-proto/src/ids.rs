@@ -119,9 +119,9 @@ impl SessionId {
         const MASK: u64 = (1 << 48) - 1;
         let mut seed = (self.0.cast_unsigned() ^ 0xB341_5C00 ^ MULTIPLIER) & MASK;
         let mut password = [0; 16];
-        for word in password.chunks_exact_mut(4) {
+        for word in password.as_chunks_mut().0 {
             seed = seed.wrapping_mul(MULTIPLIER).wrapping_add(0xB) & MASK;
-            word.copy_from_slice(&((seed >> 16) as u32).to_le_bytes());
+            *word = ((seed >> 16) as u32).to_le_bytes();
         }
         password
     }

@@ -31,7 +31,7 @@ impl Trace {
         self.text.clear();
         // Writing into a string cannot fail.
         let _ = write!(self.text, "{:>10.3} {what}", now.0 as f64 / 1000.0);
-        for byte in self.text.bytes().chain([b'\n']) {
+        for byte in self.text.bytes().chain(*b"\n") {
             self.hash = (self.hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
         }
         self.lines += 1;

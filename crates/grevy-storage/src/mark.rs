@@ -149,7 +149,7 @@ pub fn read(disk: &dyn Disk, dir: &Path) -> Result<MarkFound, DiskError> {
         return Ok(MarkFound::Damaged);
     };
     let ends = bytes.get(ENDS_START..).unwrap_or_default();
-    let ends = ends.chunks_exact(END_LEN).filter_map(decode_end);
+    let ends = ends.as_chunks().0.iter().filter_map(decode_end);
     Ok(MarkFound::Whole(mark, ends.collect()))
 }
 
@@ -377,7 +377,7 @@ fn decode_log(log: &[u8]) -> Option<(Zxid, FileId)> {
     Some((name, id))
 }
 
-fn decode_end(end: &[u8]) -> Option<End> {
+fn decode_end(end: &[u8; END_LEN]) -> Option<End> {
     let mut reader = checked(end, END_MAGIC)?;
     Some(End {
         file: Zxid(reader.long().ok()?),

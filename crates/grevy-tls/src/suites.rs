@@ -19,6 +19,7 @@ impl Suites {
     pub fn new(settings: &Settings) -> Result<Self, Error> {
         let mut remarks = Vec::new();
         let versions = versions(settings, &mut remarks)?;
+        #[expect(deprecated, reason = "ring builds without further tools")]
         let mut provider = ring::default_provider();
         if let Some(names) = &settings.cipher_suites {
             let known =

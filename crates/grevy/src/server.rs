@@ -144,7 +144,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
                     () = storage.returned() => {
                         // Returns only on failure, which is already reported. Then the server stops
                         // with an error.
-                        start_anew();
+                        let _ = start_anew();
                     }
                 }
             })

@@ -36,6 +36,7 @@ async fn terminate(authority: &Authority, server: SocketAddr) -> SocketAddr {
     let (certificate, key) = issue(authority, "localhost");
     let mut roots = RootCertStore::empty();
     roots.add(authority.der().clone()).unwrap();
+    #[expect(deprecated, reason = "ring builds without further tools")]
     let provider = Arc::new(ring::default_provider());
     let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone());
     let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));
@@ -106,6 +107,7 @@ async fn each_connection_takes_the_present_certificates() {
         let mut roots = RootCertStore::empty();
         roots.add(ours.der().clone()).unwrap();
         let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));
+        #[expect(deprecated, reason = "ring builds without further tools")]
         let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
             .unwrap()

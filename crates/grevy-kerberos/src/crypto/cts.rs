@@ -43,14 +43,14 @@ pub fn decrypt(cipher: &Aes, text: &mut [u8]) {
     }
     let mut previous = [0; BLOCK];
     let whole = if len > BLOCK { start } else { len };
-    for chunk in text[..whole].chunks_exact_mut(BLOCK) {
-        let sealed = block(chunk);
+    for chunk in text[..whole].as_chunks_mut::<BLOCK>().0 {
+        let sealed = *chunk;
         let mut plain = sealed;
         cipher.decrypt(&mut plain);
         for (byte, before) in plain.iter_mut().zip(previous) {
             *byte ^= before;
         }
-        chunk.copy_from_slice(&plain);
+        *chunk = plain;
         previous = sealed;
     }
 }

@@ -37,7 +37,7 @@ impl Logins {
         let add = |all| Some(all + more).filter(|all| *all <= self.room);
         let has_room = self
             .bytes
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, add)
             .is_ok();
         if has_room {
             *counted += more;

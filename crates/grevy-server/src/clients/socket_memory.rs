@@ -211,7 +211,7 @@ impl Buffers {
 /// Adds `more` to a sum unless the result exceeds `most`. Returns whether the sum has grown.
 pub(super) fn add_within(sum: &AtomicUsize, more: usize, most: usize) -> bool {
     let add = |sum: usize| Some(sum + more).filter(|sum| *sum <= most);
-    sum.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
+    sum.try_update(Ordering::Relaxed, Ordering::Relaxed, add)
         .is_ok()
 }
 

@@ -12,6 +12,7 @@ fn renewed_issuers_are_told_apart_by_their_keys() {
     let both = pem(&old.certificate()) + &pem(&new.certificate());
     for (own, issuer) in [(own, old), (other, new)] {
         let content = read((own.pem() + &both).as_bytes(), "").unwrap();
+        #[expect(deprecated, reason = "ring builds without further tools")]
         let identity = Identity::new(&content, &ring::default_provider()).unwrap();
         let expected = [own.certificate, issuer.certificate()];
         assert_eq!(identity.key.cert, expected);

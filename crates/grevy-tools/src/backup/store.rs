@@ -122,8 +122,7 @@ impl Store {
             let listing = ListObjectsV2::parse_response(&text);
             let listing = listing.map_err(|error| unclear(error.to_string()))?;
             for object in listing.contents {
-                let written = object.last_modified.and_then(|time| time.parse().ok());
-                let written = written.unwrap_or_default();
+                let written = object.last_modified.unwrap_or_default();
                 // A console may make an object that stands for the folder.
                 if let Some(name) = object
                     .key

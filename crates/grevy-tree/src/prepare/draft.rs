@@ -100,7 +100,7 @@ impl Pending {
         };
         let note = |(at, zxid, owner)| meanwhile.note(at, zxid, owner);
         let has_room = self.unapplied(tree).all(note);
-        self.meanwhile = Some(meanwhile).filter(|_| has_room);
+        self.meanwhile = has_room.then_some(meanwhile);
         has_room.then(|| Draft {
             request,
             ephemeral_state,

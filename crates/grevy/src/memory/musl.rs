@@ -1,8 +1,9 @@
 //! The allocator of the packages: mimalloc, and musl's own for huge blocks.
 
 use mimalloc::MiMalloc;
+use mimalloc::sys::{mi_option_purge_delay, mi_thread_init};
 use std::alloc::{GlobalAlloc, Layout, System};
-use std::ffi::{c_int, c_long};
+use std::ffi::c_long;
 
 /// Nothing tells which pages mimalloc will use next, and it leaves gaps between its blocks.
 pub use super::stock::Stock as Filler;
@@ -11,18 +12,9 @@ pub use super::stock::Stock as Filler;
 /// 260 ms when a table of the tree outgrew four million znodes.
 const HUGE: usize = 4 << 20;
 
-/// From `mimalloc.h`: after how many milliseconds free memory is returned.
-const PURGE_DELAY: c_int = 15;
-
 /// Milliseconds for which mimalloc keeps free memory. Without any, writes of 10 KB took twice the processor time.
 /// With a second, 1,000 clients that did not read cost 320 MiB instead of 180.
 const MOMENT: c_long = 100;
-
-unsafe extern "C" {
-    safe fn mi_option_set(option: c_int, value: c_long);
-    safe fn mi_thread_init();
-    safe fn mi_collect(force: bool);
-}
 
 /// Both allocators together.
 pub struct Heap;
@@ -61,7 +53,7 @@ unsafe impl GlobalAlloc for Heap {
 
 /// Has memory returned to the system a moment after it is free.
 pub fn return_when_free() {
-    mi_option_set(PURGE_DELAY, MOMENT);
+    mimalloc::option_set(mi_option_purge_delay, MOMENT);
 }
 
 /// Returns a function for once a second, which returns the free pages that no thread owns. By itself, mimalloc looks at
@@ -69,7 +61,8 @@ pub fn return_when_free() {
 pub fn overdue_returner() -> impl FnMut() {
     || {
         // Threads that mimalloc does not know yet cannot collect.
-        mi_thread_init();
-        mi_collect(true);
+        // SAFETY: the call has no preconditions, and does nothing for a known thread.
+        unsafe { mi_thread_init() };
+        mimalloc::collect(true);
     }
 }

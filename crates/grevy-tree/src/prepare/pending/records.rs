@@ -45,7 +45,7 @@ pub(super) struct Records {
 
 pub(super) struct Record {
     /// The path. A vacant place keeps its memory for the next record.
-    path: SmallVec<[u8; SHORT_PATH]>,
+    path: SmallVec<u8, SHORT_PATH>,
     /// The tree's hash of the path.
     hash: u32,
     /// Whether the path is one for a quota's limits or usage.
@@ -132,7 +132,7 @@ impl Records {
             self.records.len() as u32 - 1
         });
         let record = &mut self[place];
-        record.path.extend_from_slice(path.as_bytes());
+        record.path.extend_from_slice_copy(path.as_bytes());
         record.hash = hash;
         record.is_quota = super::is_quota(path);
         let records = &self.records;
