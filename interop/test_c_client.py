@@ -15,7 +15,7 @@ def program():
     if not Path("/usr/include/zookeeper/zookeeper.h").exists() or shutil.which("cc") is None:
         pytest.skip("libzookeeper-mt-dev is not installed")
     target = WORK / "c-client"
-    flags = ["-std=gnu11", "-Wall", "-Wextra", "-DTHREADED"]
+    flags = ["-std=gnu23", "-Wall", "-Wextra", "-DTHREADED"]
     subprocess.run(["cc", *flags, INTEROP / "c/client.c", "-o", target, "-lzookeeper_mt", "-lpthread"], check=True)
     return target
 

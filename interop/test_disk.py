@@ -80,17 +80,17 @@ JAVA = {
     "3.5.10": ("3.5.10", {}),
     "3.6.4": ("3.6.4", {}),
     "3.6.4 gz": ("3.6.4", {COMPRESSION: "gz"}),
-    "3.8.4 snappy": ("3.8.4", {COMPRESSION: "snappy"}),
-    "3.9.5": ("3.9.5", {}),
-    "3.9.5 snappy": ("3.9.5", {COMPRESSION: "snappy"}),
-    "3.9.5 without digests": ("3.9.5", {"zookeeper.digest.enabled": "false"}),
+    "3.8.8 snappy": ("3.8.8", {COMPRESSION: "snappy"}),
+    "3.9.7": ("3.9.7", {}),
+    "3.9.7 snappy": ("3.9.7", {COMPRESSION: "snappy"}),
+    "3.9.7 without digests": ("3.9.7", {"zookeeper.digest.enabled": "false"}),
 }
 
 
 @pytest.mark.parametrize("how", ["stop", "kill"])
 @pytest.mark.parametrize("java", JAVA)
 def test_java_and_grevy_in_turn(servers, java, how):
-    if how == "kill" and java not in ("3.5.10", "3.9.5"):
+    if how == "kill" and java not in ("3.5.10", "3.9.7"):
         pytest.skip("a Java server writes nothing when it stops; two of them shall do")
     version, properties = JAVA[java]
     if properties.get("zookeeper.digest.enabled") == "false" and servers.launcher.kind == "java":

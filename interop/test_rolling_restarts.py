@@ -136,7 +136,7 @@ def test_only_one_server_at_a_time_gets_leave_to_stop(ensemble):
     """All ask at once. The next one has its turn when the first is back."""
     ensemble.await_leader()
 
-    def ask(sid: int, *more: str) -> "subprocess.CompletedProcess[str]":
+    def ask(sid: int, *more: str) -> subprocess.CompletedProcess[str]:
         return run_grevy(ensemble[sid], {}, "may-stop", str(sid), *more)
 
     with ThreadPoolExecutor() as pool:

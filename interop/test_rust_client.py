@@ -42,7 +42,7 @@ def test_server(new_server, program):
     run(program, server.restart, server.address, "3.9")
 
 
-@pytest.mark.parametrize("version", ["3.5.10", "3.9.5"])
+@pytest.mark.parametrize("version", ["3.5.10", "3.9.7"])
 def test_tls(new_server, program, version, tmp_path):
     certificates = Certificates(tmp_path)
     port = free_port()

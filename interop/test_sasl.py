@@ -157,7 +157,7 @@ def java_shell(server: Server, version: str, user: str, password: str, commands:
     return done.stdout + done.stderr
 
 
-@pytest.mark.parametrize("version", ["3.8.4", "3.9.5"])
+@pytest.mark.parametrize("version", ["3.8.8", "3.9.7"])
 def test_java_client(strict_server: Server, version: str) -> None:
     for user in ("bob", "zoë"):
         path = f"/java-{version}-{user}"

@@ -37,7 +37,7 @@ def lose_leaders(ensemble: Ensemble, old: bool = False) -> None:
     load.judge(java_may={"P22"} if old else set())
 
 
-@pytest.mark.parametrize("java", ["java", "java 3.8.4", "java 3.7.2", "java 3.6.4", "java 3.5.10"])
+@pytest.mark.parametrize("java", ["java", "java 3.8.8", "java 3.7.2", "java 3.6.4", "java 3.5.10"])
 def test_tls_between_servers(new_ensemble, tmp_path: Path, java: str) -> None:
     config = TLS | Certificates(tmp_path).ensemble_config()
     lose_leaders(new_ensemble("own", "own", java, config=config).start_led_by(3), "3.5" in java or "3.6" in java)

@@ -231,7 +231,7 @@ def client_properties(certificates: Certificates) -> dict[str, str]:
     }
 
 
-@pytest.mark.parametrize("version", ["3.8.4", "3.9.5"])
+@pytest.mark.parametrize("version", ["3.8.8", "3.9.7"])
 def test_java_clients(new_server: Callable[..., Server], certificates: Certificates, version: str) -> None:
     """Up to version 3.8, they speak only TLS 1.2, and from 3.9 on only TLS 1.3."""
     port = free_port()

@@ -54,8 +54,8 @@ static int reaches(int *value, int wanted) {
 
 static zhandle_t *open_client(const char *address, const clientid_t *id) {
     connected = 0;
-    zhandle_t *zh = zookeeper_init(address, watch, 20000, id, NULL, 0);
-    check(zh != NULL && reaches(&connected, 1), "connect");
+    zhandle_t *zh = zookeeper_init(address, watch, 20000, id, nullptr, 0);
+    check(zh != nullptr && reaches(&connected, 1), "connect");
     return zh;
 }
 
@@ -68,7 +68,7 @@ static void nodes(zhandle_t *zh) {
     check(zoo_get(zh, "/c", 0, data, &length, &stat) == ZOK && length == 3 && !memcmp(data, "one", 3), "get");
     check(zoo_set2(zh, "/c", "two!", 4, 0, &stat) == ZOK && stat.version == 1 && stat.dataLength == 4, "set");
     check(zoo_set(zh, "/c", "x", 1, 0) == ZBADVERSION, "set with a stale version");
-    check(zoo_create(zh, "/c/s-", NULL, -1, &ZOO_OPEN_ACL_UNSAFE, ZOO_SEQUENCE, path, sizeof path) == ZOK
+    check(zoo_create(zh, "/c/s-", nullptr, -1, &ZOO_OPEN_ACL_UNSAFE, ZOO_SEQUENCE, path, sizeof path) == ZOK
               && !strcmp(path, "/c/s-0000000000"), "sequential");
     length = sizeof data;
     check(zoo_get(zh, path, 0, data, &length, &stat) == ZOK && length == -1, "null data stays null");
@@ -128,7 +128,7 @@ static void access_control(zhandle_t *zh) {
     char path[64];
     struct ACL_vector acl;
     struct Stat stat;
-    check(zoo_add_auth(zh, "digest", "ann:one", 7, authenticated, NULL) == ZOK && reaches(&auth_done, 1)
+    check(zoo_add_auth(zh, "digest", "ann:one", 7, authenticated, nullptr) == ZOK && reaches(&auth_done, 1)
               && auth_result == ZOK, "add_auth");
     check(zoo_create(zh, "/mine", "", 0, &ZOO_CREATOR_ALL_ACL, 0, path, sizeof path) == ZOK, "create for its creator");
     check(zoo_get_acl(zh, "/mine", &acl, &stat) == ZOK && acl.count == 1 && !strcmp(acl.data[0].id.scheme, "digest"),
@@ -141,14 +141,14 @@ int main(int argc, char **argv) {
         return 2;
     }
     zoo_set_debug_level(ZOO_LOG_LEVEL_ERROR);
-    zhandle_t *zh = open_client(argv[1], NULL);
+    zhandle_t *zh = open_client(argv[1], nullptr);
     nodes(zh);
     watches(zh);
     multi(zh);
     access_control(zh);
     check(zookeeper_close(zh) == ZOK, "close");
 
-    zh = open_client(argv[1], NULL);
+    zh = open_client(argv[1], nullptr);
     struct Stat stat;
     check(zoo_exists(zh, "/c/e", 0, &stat) == ZNONODE, "the ephemeral has gone with its session");
     check(zoo_exists(zh, "/c/s-0000000000", 0, &stat) == ZOK, "the rest is there");

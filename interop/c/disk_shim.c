@@ -31,14 +31,14 @@ static void delay_if(const char *order, const char *pattern) {
     long milliseconds;
     if (sscanf(order, pattern, &milliseconds) == 1) {
         struct timespec pause = {milliseconds / 1000, milliseconds % 1000 * 1000000};
-        nanosleep(&pause, NULL);
+        nanosleep(&pause, nullptr);
     }
 }
 
-static int is_snapshot(int fd) {
+static bool is_snapshot(int fd) {
     char link[32], path[4096] = "";
     snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-    const char *name = readlink(link, path, sizeof path - 1) > 0 ? strrchr(path, '/') : NULL;
+    const char *name = readlink(link, path, sizeof path - 1) > 0 ? strrchr(path, '/') : nullptr;
     return name && strstr(name, "snapshot");
 }
 
@@ -50,7 +50,7 @@ static int sync_file(const char *name, int fd) {
         read_order(order);
     }
     delay_if(order, "delay %ld");
-    int is_gone = strncmp(order, "without ", 8) == 0 && access(order + 8, F_OK) != 0;
+    bool is_gone = strncmp(order, "without ", 8) == 0 && access(order + 8, F_OK) != 0;
     if (is_gone || strncmp(order, "fail", 4) == 0) {
         errno = EIO;
         return -1;

@@ -8,8 +8,8 @@
 #include <string.h>
 
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **found) {
-    __typeof__(getaddrinfo) *real = dlsym(RTLD_NEXT, "getaddrinfo");
-    const char *end = name ? strrchr(name, '.') : NULL;
+    typeof(getaddrinfo) *real = dlsym(RTLD_NEXT, "getaddrinfo");
+    const char *end = name ? strrchr(name, '.') : nullptr;
     if (!end || strcmp(end, ".test") != 0) {
         return real(name, service, hints, found);
     }

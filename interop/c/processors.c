@@ -3,8 +3,7 @@
 #include <sched.h>
 #include <stdlib.h>
 
-int sched_getaffinity(pid_t pid, size_t size, cpu_set_t *set) {
-    (void)pid;
+int sched_getaffinity(pid_t, size_t size, cpu_set_t *set) {
     const char *count = getenv("PROCESSORS");
     CPU_ZERO_S(size, set);
     for (int left = count ? atoi(count) : 1; left > 0; left--) {

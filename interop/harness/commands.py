@@ -16,7 +16,7 @@ def run_grevy(server: Server, environment: dict[str, str], *arguments: str) -> s
     return subprocess.run(command, env=environment, capture_output=True, check=False, text=True, timeout=60)
 
 
-def kill_all(process: "subprocess.Popen[Any]") -> None:
+def kill_all(process: subprocess.Popen[Any]) -> None:
     """Kills a command and all that it started. The command must have a process group of its own."""
     with contextlib.suppress(ProcessLookupError):
         os.killpg(process.pid, signal.SIGKILL)

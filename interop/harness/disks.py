@@ -81,7 +81,7 @@ def preloaded(name: str) -> Path:
     source, library = INTEROP / f"c/{name}.c", WORK / f"{name}.so"
     with alone(name):
         if not library.exists() or library.stat().st_mtime < source.stat().st_mtime:
-            flags = ["-std=gnu11", "-Wall", "-Wextra", "-shared", "-fPIC", "-O1"]
+            flags = ["-std=gnu23", "-Wall", "-Wextra", "-shared", "-fPIC", "-O1"]
             subprocess.run(["cc", *flags, source, "-o", library, "-ldl"], check=True)
     return library
 

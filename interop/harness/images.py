@@ -50,7 +50,7 @@ class Image:
 
     @classmethod
     @alone("image")
-    def unpack(cls, file: Path) -> "Image":
+    def unpack(cls, file: Path) -> Image:
         """Unpacks an image, unless that was done before."""
         root = WORK / "images" / f"{file.stem}-{file.stat().st_mtime_ns}"
         with tarfile.open(file) as tar:
@@ -94,10 +94,10 @@ class Container:
     volumes: dict[str, Path] = field(default_factory=dict)
     """Folders and files outside, by their place inside."""
 
-    main: "subprocess.Popen[bytes] | None" = None
+    main: subprocess.Popen[bytes] | None = None
     """The first process. Later ones join it, and see the same files."""
 
-    def popen(self, command: Sequence[str], **more: Any) -> "subprocess.Popen[bytes]":
+    def popen(self, command: Sequence[str], **more: Any) -> subprocess.Popen[bytes]:
         """Starts a command, in a process group of its own."""
         own = self.folder / self.name
         own_variables = dict(pair.split("=", 1) for pair in self.image.config["Env"])
@@ -118,7 +118,7 @@ class Container:
         }
         return subprocess.Popen(whole, env=outer, stdin=subprocess.DEVNULL, start_new_session=True, **more)
 
-    def start(self, command: Sequence[str], **more: Any) -> "subprocess.Popen[bytes]":
+    def start(self, command: Sequence[str], **more: Any) -> subprocess.Popen[bytes]:
         """Starts the first process."""
         main = self.popen(command, **more)
         # Before that, it is still on its way into the image.
@@ -141,7 +141,7 @@ class Container:
             mounts += [str(outside), inside]
         return mounts
 
-    def run(self, *command: str, seconds: float = 60) -> "subprocess.CompletedProcess[str]":
+    def run(self, *command: str, seconds: float = 60) -> subprocess.CompletedProcess[str]:
         """Runs a command to its end."""
         process = self.popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         try:

@@ -11,7 +11,7 @@ import subprocess
 from .once import alone
 from .paths import INTEROP, WORK
 
-VERSIONS = ["3.5.10", "3.6.4", "3.7.2", "3.8.4", "3.9.5"]
+VERSIONS = ["3.5.10", "3.6.4", "3.7.2", "3.8.8", "3.9.7"]
 """The last release of each line of ZooKeeper servers."""
 
 NEWEST = VERSIONS[-1]
@@ -62,7 +62,7 @@ def _compile(folder: str, libraries: str, target: str) -> str:
         shutil.rmtree(classes, ignore_errors=True)
         classes.mkdir(parents=True)
         compiler = ["javac", "-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC"]
-        compiler += ["-Xlint:deprecation,rawtypes,unchecked", "-d", classes, "-cp", libraries]
+        compiler += ["--source", "25", "-Xlint:deprecation,rawtypes,unchecked", "-d", classes, "-cp", libraries]
         subprocess.run([*compiler, *sources], check=True)
         stamp.write_text(digest)
     return f"{classes}:{libraries}"

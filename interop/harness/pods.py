@@ -42,7 +42,7 @@ class Pod:
     """A running pod."""
 
     container: Container
-    process: "subprocess.Popen[bytes]"
+    process: subprocess.Popen[bytes]
     address: str
     is_ready: bool = False
 

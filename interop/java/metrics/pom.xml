@@ -9,7 +9,7 @@
     <dependency>
       <groupId>org.apache.zookeeper</groupId>
       <artifactId>zookeeper-prometheus-metrics</artifactId>
-      <version>3.9.3</version>
+      <version>3.9.7</version>
       <exclusions>
         <exclusion>
           <groupId>org.apache.zookeeper</groupId>

@@ -6,7 +6,7 @@
   <artifactId>server</artifactId>
   <version>1</version>
   <properties>
-    <zookeeper.version>3.9.5</zookeeper.version>
+    <zookeeper.version>3.9.7</zookeeper.version>
     <slf4j.version>2.0.13</slf4j.version>
   </properties>
   <dependencies>
@@ -15,7 +15,7 @@
       <artifactId>zookeeper</artifactId>
       <version>${zookeeper.version}</version>
     </dependency>
-    <!-- ZooKeeper marks these as provided, because its distribution includes them. -->
+    <!-- ZooKeeper marks these as provided, because its distribution includes them. The versions are those of the distribution. -->
     <dependency>
       <groupId>io.dropwizard.metrics</groupId>
       <artifactId>metrics-core</artifactId>
@@ -34,7 +34,7 @@
     <dependency>
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-databind</artifactId>
-      <version>2.15.4</version>
+      <version>2.22.3</version>
     </dependency>
     <dependency>
       <groupId>commons-cli</groupId>
