@@ -184,21 +184,19 @@ impl Node {
         }
         self.assume_home(link, request.session);
         let observer = self.peer.observer(link);
-        // Announced routes protect a local session, and a dropped upgrade would end the session.
-        if self.clock.knows(request.session) {
-            self.revalidations
-                .disown_after_late_check(link, request.session, observer);
-        }
+        self.revalidations
+            .disown_after_late_check(link, request.session, observer);
         // The session has moved back here, or to another observer. This request was sent before,
         // and the leader cannot tell these servers apart (P20).
         let home = self.revalidations.homes.get(&request.session);
-        if home.is_some_and(|home| *home != observer) {
+        let has_moved = home.is_some_and(|home| *home != observer);
+        // A dropped upgrade would end a local session. The leader refuses one that comes on an old route.
+        let is_opening = request.op == OpCode::CreateSession.wire();
+        if has_moved && (!is_opening || self.clock.knows(request.session)) {
             self.revalidations.dropped.insert(request.session);
             return self.tell_of_move(link, request.session);
         }
-        if request.op == OpCode::CreateSession.wire()
-            && let Ok(timeout) = i32::from_bytes(&request.record)
-        {
+        if is_opening && let Ok(timeout) = i32::from_bytes(&request.record) {
             self.revalidations
                 .expect_reports(now.time, link, request.session, timeout);
         }

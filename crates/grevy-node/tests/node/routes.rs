@@ -114,20 +114,30 @@ fn an_upgrade_on_the_new_route_does_not_reopen_the_old_one() {
 /// The first master's check of the session would bring the session back there, right before the write.
 #[test]
 fn a_write_behind_a_late_check_of_its_session_takes_no_effect() {
-    let mut cluster = started(|_| {});
-    let leader = cluster.leader().unwrap();
-    let (_, session) = open(&mut cluster, OBSERVER);
-    cluster.held_up.insert((master(&cluster), leader));
-    let client = resume(&mut cluster, OBSERVER, session);
-    change_master(&mut cluster);
-    assert_eq!(cluster.session(OBSERVER, client), Some(session));
-    change_master(&mut cluster);
-    strand(&mut cluster, client, 0);
-    change_master(&mut cluster);
-    let client = resume(&mut cluster, OBSERVER, session);
-    assert!(writes(&mut cluster, OBSERVER, client, "/new"));
-    release(&mut cluster);
-    assert!(!cluster.exists(leader, "/late"));
+    for is_local in [false, true] {
+        let mut cluster = started(if is_local {
+            with_local_sessions
+        } else {
+            |_: &mut _| {}
+        });
+        let leader = cluster.leader().unwrap();
+        let (_, session) = open(&mut cluster, OBSERVER);
+        cluster.held_up.insert((master(&cluster), leader));
+        let client = resume(&mut cluster, OBSERVER, session);
+        change_master(&mut cluster);
+        assert_eq!(cluster.session(OBSERVER, client), Some(session));
+        change_master(&mut cluster);
+        strand(&mut cluster, client, 0);
+        change_master(&mut cluster);
+        let client = resume(&mut cluster, OBSERVER, session);
+        // An ephemeral znode makes a local session global, so that its route no longer counts.
+        let record = create_record("/new", EPHEMERAL);
+        cluster.request(OBSERVER, client, OpCode::Create, &record);
+        cluster.finish_all();
+        assert!(cluster.exists(leader, "/new"), "local: {is_local}");
+        release(&mut cluster);
+        assert!(!cluster.exists(leader, "/late"), "local: {is_local}");
+    }
 }
 
 /// The observer cannot take back an upgrade that it has sent, so a dropped one would end the session.
