@@ -555,7 +555,7 @@ impl Log {
         self.appended = self.last;
     }
 
-    pub(super) fn check(&self) -> Result<(), LogError> {
+    pub(crate) fn check(&self) -> Result<(), LogError> {
         match &self.failed {
             Some(error) => Err(error.clone()),
             None => Ok(()),

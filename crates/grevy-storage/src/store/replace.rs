@@ -31,7 +31,7 @@ impl Store {
 
     /// Like [`truncate`](Self::truncate), and calls `first` before anything is lost: as soon as it
     /// is certain that the transactions can be taken back. That says what becomes of them.
-    /// Skips `first` if nothing is above `to`.
+    /// Skips `first`, and changes no file, if nothing is above `to`.
     pub fn truncate_after(
         &self,
         log: &mut Log,
@@ -52,7 +52,7 @@ impl Store {
             Err(error) => return Err(TruncateError::Log(LogError::Disk(error))),
         }
         if to == last && !removes_snapshots && log.pending_bytes() == 0 {
-            return Ok(());
+            return Ok(log.check()?);
         }
         let replaced = first(log).map_err(LogError::Disk)?;
         let keep_until = self.keep_until(replaced).map_err(LogError::Disk)?;

@@ -108,7 +108,8 @@ fn a_log_that_is_gone_on_with_keeps_its_records() {
         write(&mut opened.log, 1..=5).unwrap();
         tend(&mut opened.log);
         opened.log.roll().unwrap();
-        write(&mut opened.log, 6..=8).unwrap();
+        // A truncation goes on with the log only if it takes something back.
+        write(&mut opened.log, 6..=if restarts { 8 } else { 9 }).unwrap();
         opened.log.roll().unwrap();
         let upkeep = opened.log.upkeep().expect("zeros to cut off");
         if restarts {

@@ -4,8 +4,10 @@ use crate::support::*;
 use grevy_proto::{Epoch, Zxid};
 use grevy_storage::log::{Log, TruncateError};
 use grevy_storage::snapshot::{Fed, SealedSnapshot, Trailers};
-use grevy_storage::testing::MemDisk;
-use grevy_storage::{Compression, Opened, Recover, RecoveryError, Rejected, Replaced, Store};
+use grevy_storage::testing::{Fault, MemDisk};
+use grevy_storage::{
+    Compression, DiskOp, Opened, Recover, RecoveryError, Rejected, Replaced, Store,
+};
 use std::path::Path;
 use std::sync::mpsc;
 use std::thread;
@@ -74,6 +76,17 @@ fn a_truncation_at_the_end_sets_nothing_aside() {
     let truncated = opened.store.truncate_after(&mut opened.log, z(3, 3), copy);
     truncated.unwrap();
     assert_eq!(recovered(&opened.store).last(), z(3, 3));
+}
+
+/// The file has the record whose sync has failed, although the log's end is before that record.
+#[test]
+fn a_failed_log_refuses_a_truncation_at_its_end() {
+    let (disk, mut opened) = scene();
+    append(&mut opened.log, [z(3, 4)]);
+    disk.fail(DiskOp::Sync, path("log.300000003"), 0, Fault::Error);
+    opened.log.commit().unwrap_err();
+    let refused = opened.store.truncate(&mut opened.log, z(3, 3));
+    assert!(matches!(refused, Err(TruncateError::Log(_))), "{refused:?}");
 }
 
 /// A truncation that is not done says so, and the log takes nothing more (ZOOKEEPER-3701); after
