@@ -29,16 +29,16 @@ enum Moment {
     Promised,
     /// A server cuts its log, or installs a snapshot.
     Rewriting,
-    /// So many servers have entered the new epoch.
+    /// This number of servers has entered the new epoch.
     Entered(usize),
     /// The leader has proposed transactions that no other server has got.
     ProposedAlone,
     /// A follower has logged a transaction of the new epoch.
     Proposed,
     Committed,
-    /// So many servers have logged a reconfiguration of the new epoch.
+    /// This number of servers has logged a reconfiguration of the new epoch.
     ChangeProposed(usize),
-    /// So many servers have put that reconfiguration in force.
+    /// This number of servers has put the reconfiguration in force.
     ChangeInForce(usize),
 }
 
