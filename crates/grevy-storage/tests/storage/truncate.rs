@@ -78,15 +78,18 @@ fn a_truncation_at_the_end_sets_nothing_aside() {
     assert_eq!(recovered(&opened.store).last(), z(3, 3));
 }
 
-/// The file has the record whose sync has failed, although the log's end is before that record.
+/// The first attempt moves the log's end, but leaves a file with later records.
 #[test]
-fn a_failed_log_refuses_a_truncation_at_its_end() {
+fn a_failed_truncation_fails_again_if_it_is_repeated() {
     let (disk, mut opened) = scene();
-    append(&mut opened.log, [z(3, 4)]);
-    disk.fail(DiskOp::Sync, path("log.300000003"), 0, Fault::Error);
-    opened.log.commit().unwrap_err();
-    let refused = opened.store.truncate(&mut opened.log, z(3, 3));
-    assert!(matches!(refused, Err(TruncateError::Log(_))), "{refused:?}");
+    disk.fail(DiskOp::Remove, path("log.300000003"), 0, Fault::Error);
+    for attempt in 0..2 {
+        let refused = opened.store.truncate(&mut opened.log, z(3, 2));
+        assert!(
+            matches!(refused, Err(TruncateError::Log(_))),
+            "{attempt}: {refused:?}"
+        );
+    }
 }
 
 /// A truncation that is not done says so, and the log takes nothing more (ZOOKEEPER-3701); after
