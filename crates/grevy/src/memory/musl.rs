@@ -1,7 +1,9 @@
 //! The allocator of the packages: mimalloc, and musl's own for huge blocks.
 
 use mimalloc::MiMalloc;
-use mimalloc::sys::{mi_option_purge_delay, mi_thread_init};
+use mimalloc::sys::{
+    mi_option_allow_thp, mi_option_arena_purge_mult, mi_option_purge_delay, mi_thread_init,
+};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::ffi::c_long;
 
@@ -54,6 +56,10 @@ unsafe impl GlobalAlloc for Heap {
 /// Has memory returned to the system a moment after it is free.
 pub fn return_when_free() {
     mimalloc::option_set(mi_option_purge_delay, MOMENT);
+    // By default, mimalloc waits four times as long for its large areas.
+    mimalloc::option_set(mi_option_arena_purge_mult, 1);
+    // To keep huge pages whole, mimalloc would return no gap below 2 MiB. This process has no huge pages.
+    mimalloc::option_set_enabled(mi_option_allow_thp, false);
 }
 
 /// Returns a function for once a second, which returns the free pages that no thread owns. By itself, mimalloc looks at
