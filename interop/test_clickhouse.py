@@ -29,6 +29,8 @@ QUERIES = [
     ("SELECT generateSerialID('s')", "1\n"),
     ("CREATE FUNCTION twice AS x -> x * 2", ""),
     ("SELECT twice(4)", "8\n"),
+]
+TRANSACTION = [
     ("CREATE TABLE t (x UInt32) ENGINE = MergeTree ORDER BY x", ""),
     ("BEGIN TRANSACTION", ""),
     ("INSERT INTO t VALUES (1)", ""),
@@ -38,9 +40,9 @@ QUERIES = [
 # Znodes in which ClickHouse keeps that, with their children.
 STATE = {
     "/clickhouse/series": ["s"],
-    "/clickhouse/txn": ["log", "tail_ptr"],
     "/functions": ["function_twice.sql"],
 }
+TRANSACTION_STATE = {"/clickhouse/txn": ["invalid_tids", "log", "replicas", "tables"]}
 
 
 @pytest.mark.timeout(120)
@@ -49,15 +51,20 @@ def test_clickhouse_keeps_its_state_in_the_server(new_server: Callable[..., Serv
     properties = {"grevy.clickhouse": str(dialect).lower(), "jute.maxbuffer": "8388608"}
     server = new_server(properties=properties).start()
     clickhouse = ClickHouse(server.port, server.folder / "clickhouse")
-    results = clickhouse.run(*[query for query, _ in QUERIES])
-    assert results == [expected for _, expected in QUERIES]
+    is_keeper = dialect and server.kind == "grevy"
+    results = clickhouse.run(*[query for query, _ in QUERIES + TRANSACTION])
+    assert results[: len(QUERIES)] == [expected for _, expected in QUERIES]
+    if is_keeper:
+        assert results[len(QUERIES) :] == [expected for _, expected in TRANSACTION]
+    else:
+        assert "Transactions require Keeper" in results[len(QUERIES) + 1]
     with Wire(server.port) as wire:
         wire.connect()
-        for path, expected in STATE.items():
+        for path, expected in (STATE | TRANSACTION_STATE if is_keeper else STATE).items():
             (names,) = wire.ok(Op.GET_CHILDREN, records.path_and_watch(path))
             assert sorted(names) == expected
     found = clickhouse.features() & (READS | WRITES)
-    assert found == (READS | WRITES if dialect and server.kind == "grevy" else set())
+    assert found == (READS | WRITES if is_keeper else set())
 
 
 CREATE_IF_NOT_EXISTS = 502

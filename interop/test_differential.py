@@ -10,6 +10,7 @@ from differential.compare import Pair, shrink
 from differential.generator import generate
 from differential.pools import SUPER_DIGEST
 from differential.scripts import SCRIPTS
+from harness.jars import REFERENCE
 
 COMMON = {
     "zookeeper.DigestAuthenticationProvider.superDigest": SUPER_DIGEST,
@@ -72,6 +73,7 @@ def make_pair(profile: str, launcher, prefix: str | None = None) -> Pair:
 
     def make(kind, role):
         name = f"{prefix or profile}-{next(numbers)}-{role}"
-        return launcher(CONFIG | config, COMMON | properties, kind=kind, name=name)
+        version = {"version": REFERENCE} if kind == "java" else {}
+        return launcher(CONFIG | config, COMMON | properties, kind=kind, name=name, **version)
 
     return Pair(lambda: make("java", "reference"), lambda: make(launcher.kind, "tested"))

@@ -51,6 +51,9 @@ def add_accounts(server: Server) -> None:
     """Gives a server that is not yet started the JAAS file with the accounts."""
     accounts = {f"user_{user}": password for user, password in ACCOUNTS.items()}
     server.properties[LOGIN] = str(write_jaas(server.folder / "jaas.conf", "Server", accounts))
+    if server.kind == "java":
+        # Java servers of 3.9 do not use DIGEST-MD5 in FIPS mode.
+        server.properties["zookeeper.fips-mode"] = "false"
 
 
 def sasl_server(launcher: Launcher, name: str, config: dict[str, str]) -> Server:

@@ -15,7 +15,10 @@ VERSIONS = ["3.5.10", "3.6.4", "3.7.2", "3.8.8", "3.9.7"]
 """The last release of each line of ZooKeeper servers."""
 
 NEWEST = VERSIONS[-1]
-"""The ZooKeeper release that Grevy is compared with."""
+"""The release for tests that name none."""
+
+REFERENCE = "3.9.5"
+"""The release whose answers Grevy gives. Later ones refuse a few requests that this one serves."""
 
 _JAVA = INTEROP / "java"
 
@@ -87,7 +90,7 @@ def _fetch(pom: str, folder: str, *properties: str) -> str:
 if __name__ == "__main__":
     from .jvm import prepare
 
-    for one in VERSIONS:
+    for one in [*VERSIONS, REFERENCE]:
         server_classpath(one)
     metrics_classpath()
     programs_classpath()
