@@ -3,6 +3,7 @@
 use super::{Kind::*, Preset::*, Support::*, *};
 
 const NO_THROTTLE: Support = NotYet("limiting the rate of new connections");
+const NO_READ_LIMIT: Support = NotYet("limiting the size of one multiRead");
 const NO_QUEUE: Support = Accepted("globalOutstandingLimit limits the requests of each connection");
 
 keys! {
@@ -19,6 +20,8 @@ keys! {
     "throttled_op_wait_time" Property, ms(0), Value("0"), NO_QUEUE, "After how long in the throttler a request is answered with ThrottledOp; 0: never.";
     "largeRequestThreshold" Property, bytes(-1), Value("-1"), NO_QUEUE, "From which size on a request counts as large; -1: none does.";
     "largeRequestMaxBytes" Property, bytes(1), Value("104857600"), NO_QUEUE, "How many bytes of large requests may be in work at a time.";
+    "multiRead.maxOps" Property, count(INT_MIN), Value("1000"), NO_READ_LIMIT, "How many reads one multiRead may have; 0: no limit.";
+    "multiRead.maxResponseBytes" Property, Int { unit: Unit::Bytes, min: i64::MIN, max: i64::MAX }, Value("67108864"), NO_READ_LIMIT, "How many bytes the answer to a multiRead may have; 0: no limit.";
     "connection_throttle_tokens" Property, count(0), Value("0"), NO_THROTTLE, "How many new connections may come at once; 0: no limit.";
     "connection_throttle_fill_time" Property, ms(1), Value("1"), NO_THROTTLE, "How often tokens are refilled.";
     "connection_throttle_fill_count" Property, count(0), Value("1"), NO_THROTTLE, "How many tokens are refilled.";

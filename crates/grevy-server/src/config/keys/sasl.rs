@@ -24,6 +24,7 @@ keys! {
     "kerberos.removeRealmFromPrincipal" Property, Flag, Value("false"), Supported, "Removes the host or the realm from the names of Kerberos users";
     "kerberos.canonicalizeHostNames" Property, Flag, Value("false"), NAMES, "Whether host names of server lines are canonicalised.";
     "kerberos.minReLoginTimeMs" Property, ms(INT_MIN), Value("60000"), RENEWAL, "How often a Kerberos ticket is renewed at most.";
+    "kerberos.shutdownTimeoutMs" Property, ms(INT_MIN), Value("5000"), RENEWAL, "How long a stopping server waits for the renewal of its ticket.";
     "kinit" Property, Path, Value("/usr/bin/kinit"), RENEWAL, "The command that renews tickets.";
     "server.realm" Property, Text, Unset, CLIENT, "The server's Kerberos realm.";
     "server.principal" Property, Text, Unset, CLIENT, "The server's Kerberos principal.";
