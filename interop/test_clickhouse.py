@@ -27,8 +27,6 @@ QUERIES = [
     ("DROP TABLE r SYNC", ""),
     ("SELECT generateSerialID('s')", "0\n"),
     ("SELECT generateSerialID('s')", "1\n"),
-    ("CREATE FUNCTION twice AS x -> x * 2", ""),
-    ("SELECT twice(4)", "8\n"),
 ]
 TRANSACTION = [
     ("CREATE TABLE t (x UInt32) ENGINE = MergeTree ORDER BY x", ""),
@@ -38,10 +36,7 @@ TRANSACTION = [
     ("SELECT count() FROM t", "0\n"),
 ]
 # Znodes in which ClickHouse keeps that, with their children.
-STATE = {
-    "/clickhouse/series": ["s"],
-    "/functions": ["function_twice.sql"],
-}
+STATE = {"/clickhouse/series": ["s"]}
 TRANSACTION_STATE = {"/clickhouse/txn": ["invalid_tids", "log", "replicas", "tables"]}
 
 

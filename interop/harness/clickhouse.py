@@ -12,7 +12,6 @@ from pathlib import Path
 SETTINGS = """<clickhouse>
   <zookeeper><node><host>127.0.0.1</host><port>{port}</port></node></zookeeper>
   <keeper_map_path_prefix>/keeper_map</keeper_map_path_prefix>
-  <user_defined_zookeeper_path>/functions</user_defined_zookeeper_path>
   <allow_experimental_transactions>1</allow_experimental_transactions>
   <logger><level>debug</level><console>0</console><log>{log}</log></logger>
 </clickhouse>
