@@ -7,6 +7,7 @@
 //! It needs only SSE2, which each x86-64 processor has.
 
 use std::arch::naked_asm;
+use std::ffi::c_void;
 
 /// Length from which on `rep movsq` is faster than a loop, in bytes.
 const LONG: usize = 1024;
@@ -18,7 +19,7 @@ const LONG: usize = 1024;
 #[cfg(target_env = "musl")]
 #[unsafe(no_mangle)]
 #[unsafe(naked)]
-unsafe extern "C" fn memcpy(to: *mut u8, from: *const u8, len: usize) -> *mut u8 {
+unsafe extern "C" fn memcpy(to: *mut c_void, from: *const c_void, len: usize) -> *mut c_void {
     naked_asm!("jmp {}", sym memmove)
 }
 
@@ -30,7 +31,7 @@ unsafe extern "C" fn memcpy(to: *mut u8, from: *const u8, len: usize) -> *mut u8
 /// As for [`std::ptr::copy`].
 #[cfg_attr(target_env = "musl", unsafe(no_mangle))]
 #[unsafe(naked)]
-unsafe extern "C" fn memmove(to: *mut u8, from: *const u8, len: usize) -> *mut u8 {
+unsafe extern "C" fn memmove(to: *mut c_void, from: *const c_void, len: usize) -> *mut c_void {
     // The arguments are in rdi, rsi and rdx.
     naked_asm!(
         "   mov rax, rdi
@@ -143,9 +144,10 @@ mod tests {
                 let mut after = before.clone();
                 let start = after.as_mut_ptr();
                 // SAFETY: both ranges lie within `after`.
-                let returned = unsafe { memmove(start.add(to), start.add(from), len) };
+                let returned =
+                    unsafe { memmove(start.add(to).cast(), start.add(from).cast(), len) };
                 assert!(
-                    returned == start.wrapping_add(to)
+                    returned.cast() == start.wrapping_add(to)
                         && after[..to] == before[..to]
                         && after[to..][..len] == before[from..][..len]
                         && after[to + len..] == before[to + len..],
@@ -184,7 +186,7 @@ mod tests {
                 {
                     first.write_bytes(0, page);
                     from.write_bytes(1, len);
-                    memmove(to, from, len);
+                    memmove(to.cast(), from.cast(), len);
                     assert_eq!(std::slice::from_raw_parts(to, len), vec![1; len]);
                 }
             }
