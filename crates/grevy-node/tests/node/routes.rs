@@ -111,32 +111,38 @@ fn an_upgrade_on_the_new_route_does_not_reopen_the_old_one() {
     assert!(cluster.exists(leader, "/new") && !cluster.exists(leader, "/late"));
 }
 
+/// Opens a session whose check is held up at the observer's master. The observer has had another master meanwhile.
+fn behind_a_late_check(cluster: &mut Cluster) -> (ClientId, SessionId) {
+    let leader = cluster.leader().unwrap();
+    let (_, session) = open(cluster, OBSERVER);
+    cluster.held_up.insert((master(cluster), leader));
+    let client = resume(cluster, OBSERVER, session);
+    change_master(cluster);
+    assert_eq!(cluster.session(OBSERVER, client), Some(session));
+    change_master(cluster);
+    (client, session)
+}
+
 /// The first master's check of the session would bring the session back there, right before the write.
 #[test]
 fn a_write_behind_a_late_check_of_its_session_takes_no_effect() {
-    for is_local in [false, true] {
-        let mut cluster = started(if is_local {
-            with_local_sessions
-        } else {
-            |_: &mut _| {}
-        });
+    for (kind, mut cluster) in [
+        ("global", started(|_| {})),
+        ("local", started(with_local_sessions)),
+    ] {
         let leader = cluster.leader().unwrap();
-        let (_, session) = open(&mut cluster, OBSERVER);
-        cluster.held_up.insert((master(&cluster), leader));
-        let client = resume(&mut cluster, OBSERVER, session);
-        change_master(&mut cluster);
-        assert_eq!(cluster.session(OBSERVER, client), Some(session));
-        change_master(&mut cluster);
+        let (client, session) = behind_a_late_check(&mut cluster);
         strand(&mut cluster, client, 0);
         change_master(&mut cluster);
         let client = resume(&mut cluster, OBSERVER, session);
         // An ephemeral znode makes a local session global, so that its route no longer counts.
         let record = create_record("/new", EPHEMERAL);
-        cluster.request(OBSERVER, client, OpCode::Create, &record);
+        let xid = cluster.request(OBSERVER, client, OpCode::Create, &record);
         cluster.finish_all();
-        assert!(cluster.exists(leader, "/new"), "local: {is_local}");
+        let replies = cluster.replies(OBSERVER, client);
+        assert!(replies.contains(&(xid, ErrorCode::Ok)), "{kind}");
         release(&mut cluster);
-        assert!(!cluster.exists(leader, "/late"), "local: {is_local}");
+        assert!(!cluster.exists(leader, "/late"), "{kind}");
     }
 }
 
@@ -144,13 +150,7 @@ fn a_write_behind_a_late_check_of_its_session_takes_no_effect() {
 #[test]
 fn a_local_session_survives_its_upgrade_behind_a_late_check() {
     let mut cluster = started(with_local_sessions);
-    let leader = cluster.leader().unwrap();
-    let (_, session) = open(&mut cluster, OBSERVER);
-    cluster.held_up.insert((master(&cluster), leader));
-    let client = resume(&mut cluster, OBSERVER, session);
-    change_master(&mut cluster);
-    assert_eq!(cluster.session(OBSERVER, client), Some(session));
-    change_master(&mut cluster);
+    let (client, session) = behind_a_late_check(&mut cluster);
     strand(&mut cluster, client, EPHEMERAL);
     release(&mut cluster);
     let client = resume(&mut cluster, OBSERVER, session);

@@ -3,6 +3,7 @@
 //! Each connection has room of its own, which suffices for about thirty ordinary logins. Only further ones need the
 //! room that all share. Newcomers can therefore always log in.
 
+use super::socket_memory::add_within;
 use grevy_proto::Id;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -34,11 +35,7 @@ impl Logins {
             .iter()
             .map(|id| IDENTITY + id.scheme.len() + id.id.len());
         let more = each.sum::<usize>().saturating_sub(OWN + *counted);
-        let add = |all| Some(all + more).filter(|all| *all <= self.room);
-        let has_room = self
-            .bytes
-            .try_update(Ordering::Relaxed, Ordering::Relaxed, add)
-            .is_ok();
+        let has_room = add_within(&self.bytes, more, self.room);
         if has_room {
             *counted += more;
         }
