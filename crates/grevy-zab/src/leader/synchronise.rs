@@ -11,6 +11,7 @@ use super::progress::{Stage, Transfer};
 use super::{Leader, Mode, Phase, Snapshotting};
 use crate::common::Common;
 use crate::history::LogEntry;
+use crate::learner::who_heals;
 use crate::output::{LinkId, Output};
 use crate::past::with_lost;
 use crate::time::Time;
@@ -30,6 +31,11 @@ enum Obstacle {
 impl Leader {
     /// Brings a learner whose log ends at `last` up to date.
     pub(super) fn synchronise(&mut self, common: &mut Common, now: Time, link: LinkId, last: Zxid) {
+        // A healing server does not tell what is left of its log. The snapshot could replace the only other
+        // copy of transactions that this leader has not applied yet (P26). Such a server cannot help to establish it.
+        if !self.is_established() && self.learner(link).and_then(who_heals).is_some() {
+            return;
+        }
         // The learner may be told to take back what it acknowledged on an earlier connection, or
         // lose it in a crash meanwhile.
         if let Some(server) = self.learner(link) {

@@ -101,6 +101,15 @@ fn unapplied_transactions_that_both_may_have_outlive_a_crash_behind_a_snapshot()
     }
 }
 
+/// The server does not tell what is left of its log. That may be the only other copy of the unapplied transactions.
+#[test]
+fn a_healing_server_gets_its_snapshot_only_from_an_established_leader() {
+    let mut peer = leader(with_proposals(2));
+    assert_eq!(answer_of(&mut peer, LinkId(3), -1003, Zxid::ZERO), None);
+    peer.handle_packet(Time(0), LinkId(1), Packet::Ack(at(9, 0)));
+    assert!(outputs(&mut peer).contains(&Output::TakeSnapshot));
+}
+
 #[test]
 fn a_leader_reloads_its_state_only_from_complete_files() {
     for lacks_files in [false, true] {
