@@ -551,6 +551,13 @@ fn writes_keep_their_order_while_observers_change_their_masters() {
     }
 }
 
+/// With this seed, the leader confirms a local session once, and later denies the same session.
+#[test]
+fn a_resumed_local_session_is_not_dated_by_an_earlier_check() {
+    let outcome = changing_masters(910_032, Sessions::Upgraded, None);
+    assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+}
+
 #[test]
 fn a_leader_that_accepts_writes_from_old_routes_is_found() {
     let found = (1..=SEEDS).any(|seed| {

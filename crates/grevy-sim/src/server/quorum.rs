@@ -174,14 +174,15 @@ impl Server {
             let first = ctx.history.ledger.forwarded.entry(forwarded);
             first.or_insert(ctx.history.reached);
         }
-        if let Packet::Revalidated {
-            session,
-            valid: true,
-        } = packet
-        {
-            ctx.history.reached += 1;
-            let reached = ctx.history.reached;
-            ctx.history.granted.insert((other, session.0), reached);
+        if let Packet::Revalidated { session, valid } = packet {
+            let (history, place) = (&mut ctx.history, (other, session.0));
+            if *valid {
+                history.reached += 1;
+                history.granted.insert(place, history.reached);
+            } else {
+                // A local session resumes all the same, but not by an earlier answer.
+                history.granted.remove(&place);
+            }
         }
         if let Packet::Proposal { zxid, .. } = packet
             && ctx.options.bug == Some(Bug::BelievesAcks)
