@@ -43,7 +43,7 @@ impl Asking {
 impl Peer {
     /// Begins or ends the wait. Most waits end before the first question.
     pub(super) fn note_wait_for_java(&mut self, now: Time) {
-        if self.awaited_java_servers().is_empty() {
+        if self.awaited_java_servers().next().is_none() {
             self.asking = None;
             return;
         }
@@ -85,11 +85,12 @@ impl Peer {
         asking.unanswered += INTERVAL;
         // A Java server does not tell unasked that it has found the leader meanwhile. Questions keep
         // it from repeating its vote, so it gets them only if its answer matters.
-        let elsewhere = match asking.has_quorum_elsewhere(&self.common) {
+        let mut asked = match asking.has_quorum_elsewhere(&self.common) {
             true => &asking.elsewhere & &self.common.java_voters,
             false => BTreeSet::new(),
         };
-        for server in &elsewhere | &self.awaited_java_servers() {
+        asked.extend(self.awaited_java_servers());
+        for server in asked {
             self.notify(server, PeerState::Looking, Vote::for_nobody(self.round));
         }
         Ok(())
@@ -121,14 +122,13 @@ impl Peer {
         }
     }
 
-    fn awaited_java_servers(&self) -> BTreeSet<ServerId> {
+    fn awaited_java_servers(&self) -> impl Iterator<Item = ServerId> {
         let is_awaited = |server: &ServerId| match &self.role {
             Role::Learning(learner) => !learner.serves() && learner.dials() == *server,
             Role::Leading(leader) => leader.misses_elector(*server),
             Role::Draining { .. } | Role::Looking(_) | Role::Retired => false,
         };
-        let java = self.common.java_voters.iter().copied();
-        java.filter(is_awaited).collect()
+        self.common.java_voters.iter().copied().filter(is_awaited)
     }
 }
 
