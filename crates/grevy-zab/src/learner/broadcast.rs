@@ -10,9 +10,6 @@ use alloc::sync::Arc;
 use grevy_proto::Zxid;
 use grevy_proto::quorum::Packet;
 
-/// Most transactions of one sync that a Grevy leader is told of one by one.
-const MOST_ACKS: usize = 1000;
-
 impl Learner {
     /// Accepts a transaction, in its order.
     pub(super) fn receive(
@@ -97,15 +94,15 @@ impl Learner {
     }
 
     /// Acknowledges the durable transactions. A Java leader waits for each, and a Grevy leader gets only the
-    /// newest of a backlog. Until UPTODATE no leader waits for any.
+    /// newest. Until UPTODATE no leader waits for any.
     pub(super) fn acknowledge(&mut self, common: &mut Common) {
         let Some(link) = self.link.filter(|_| self.serves()) else {
             return;
         };
         let waiting = &mut self.unacknowledged;
         let durable = waiting.partition_point(|it| *it <= common.durable);
-        let implied = match common.leader_confirms && durable > MOST_ACKS {
-            true => durable - 1,
+        let implied = match common.leader_confirms {
+            true => durable.saturating_sub(1),
             false => 0,
         };
         for zxid in waiting.drain(..durable).skip(implied) {

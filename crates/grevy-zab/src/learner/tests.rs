@@ -401,8 +401,8 @@ fn only_a_grevy_leader_hears_that_a_load_advances() {
 }
 
 #[test]
-fn a_grevy_leader_gets_one_acknowledgement_for_a_backlog_and_a_java_leader_all() {
-    for (is_grevy, first, last) in [(true, 1, 1000), (true, 1001, 1001), (false, 1, 1001)] {
+fn a_grevy_leader_gets_one_acknowledgement_for_a_sync_and_a_java_leader_all() {
+    for (is_grevy, first, last) in [(true, 1, 1), (true, 5, 5), (false, 1, 5)] {
         let mut peer = member(1, at(1, 3), at(1, 7));
         promise_to(&mut peer, 2, LINK, is_grevy);
         let (zxid, config) = (at(2, 0), "".into());
