@@ -214,7 +214,7 @@ impl Node {
             }
             packet => {
                 if from_leader {
-                    self.tally.receive(&packet);
+                    self.tally.receive(&packet, &self.peer);
                     self.link_delay.count(&packet);
                 } else if matches!(packet, Packet::Ack(_)) {
                     // A Java follower reports only when the ping has arrived behind all proposals.

@@ -2,6 +2,7 @@
 
 use grevy_proto::quorum::Packet;
 use grevy_proto::txn::{CreateKind, Txn};
+use grevy_zab::Peer;
 
 /// The counters. Source: `ServerMetrics`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -48,12 +49,12 @@ impl Tally {
         self.ttl_deleted += (before + created).saturating_sub(after) as u64;
     }
 
-    /// Counts a packet from the leader.
-    pub(crate) fn receive(&mut self, packet: &Packet) {
+    /// Counts a packet from the leader. A COMMIT for a run of transactions counts once for each.
+    pub(crate) fn receive(&mut self, packet: &Packet, peer: &Peer) {
         match packet {
             Packet::Proposal { .. } => self.proposals_received += 1,
-            Packet::Commit(_)
-            | Packet::CommitAndActivate { .. }
+            Packet::Commit(zxid) => self.commits_received += peer.run_up_to(*zxid).max(1) as u64,
+            Packet::CommitAndActivate { .. }
             | Packet::Inform { .. }
             | Packet::InformAndActivate { .. } => self.commits_received += 1,
             _ => {}

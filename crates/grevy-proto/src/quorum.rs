@@ -145,7 +145,7 @@ pub enum Packet {
         /// accepted this epoch, and does not count again.
         current_epoch: Option<Epoch>,
     },
-    /// A packet of unknown type.
+    /// A packet of another type, such as [`Packet::TAKES_RUNS`].
     Unknown(i32),
 }
 
@@ -257,9 +257,13 @@ mod kind {
     pub const ACK_EPOCH: i32 = 18;
     pub const INFORM_AND_ACTIVATE: i32 = 19;
     pub const UNASKED_REPORT: i32 = 1005;
+    pub const TAKES_RUNS: i32 = 1006;
 }
 
 impl Packet {
+    /// Learner to Grevy leader: one COMMIT is enough for a run of transactions. Earlier versions ignore this packet.
+    pub const TAKES_RUNS: Self = Self::Unknown(kind::TAKES_RUNS);
+
     /// Whether a connection begins with a learner's introduction. `first`: its first eight bytes as
     /// a number.
     pub fn begins_introduction(first: i64) -> bool {

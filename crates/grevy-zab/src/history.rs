@@ -96,6 +96,12 @@ impl History {
         self.entries.len() - self.committed_entries
     }
 
+    /// Like [`History::outstanding`], without the transactions behind `zxid`.
+    pub(crate) fn outstanding_up_to(&self, zxid: Zxid) -> usize {
+        self.index_after(zxid)
+            .saturating_sub(self.committed_entries)
+    }
+
     /// Whether `zxid` may come next: one more than the last, or the first of a later epoch.
     pub fn accepts(&self, zxid: Zxid) -> bool {
         follows(self.last(), zxid)

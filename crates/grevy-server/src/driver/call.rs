@@ -157,6 +157,8 @@ impl Call<'_> {
     /// Whether other servers are to hear only that the last write is committed, whose client has its reply from here.
     fn has_only_last_commit(&self) -> bool {
         self.traffic.is_one_commit()
+            // An earlier write of a run may have its client at a follower.
+            && self.node.tally().applied == self.before.applied + 1
             && self.after.links.is_empty()
             && self.node.outstanding() == 0
             && self.node.applied_for_own_client()

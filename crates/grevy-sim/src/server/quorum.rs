@@ -434,6 +434,9 @@ impl Server {
             node.set_room_for_java_requests(1);
             ctx.counts.did("Java learners");
         }
+        if packet == Packet::TAKES_RUNS && self.has_java_learners {
+            return true;
+        }
         if let Packet::Request(request) = &mut packet
             && request.op == OpCode::Sync.wire()
             && ctx.options.bug == Some(Bug::ForgetsRoutes)

@@ -1,6 +1,6 @@
 //! Proposals and commits. Source: `Leader.propose`, `Leader.processAck`, `Leader.tryToCommit`.
 
-use super::progress::Stage;
+use super::progress::{Progress, Stage};
 use super::{Leader, Mode, Phase};
 use crate::common::Common;
 use crate::history::{LogEntry, OutOfOrder};
@@ -228,11 +228,10 @@ impl Leader {
         if end <= committed {
             return;
         }
-        if self.links.is_empty() && self.reconfiguration.is_none() {
-            common.commit(end);
-            self.confirmations.committed(end);
-            self.release_syncs(common);
-            return;
+        // The answer to a sync, and a new configuration, have their places between two transactions.
+        let is_plain = self.pending_syncs() == 0 && self.successor.is_none();
+        if self.reconfiguration.is_none() && (is_plain || self.links.is_empty()) {
+            return self.commit_run(common, end);
         }
         while let Some(zxid) = common.history.next_after(committed)
             && zxid <= end
@@ -252,6 +251,25 @@ impl Leader {
                 return self.try_commit(common, now);
             }
         }
+    }
+
+    /// Commits all transactions up to `end` in one step.
+    fn commit_run(&mut self, common: &mut Common, end: Zxid) {
+        let mut zxid = common.history.committed();
+        let Some(end) = common.history.newest_up_to(end).filter(|end| *end > zxid) else {
+            return;
+        };
+        let needs_each = |progress: &Progress| !progress.takes_runs;
+        if self.links.values().any(needs_each) {
+            while let Some(next) = common.history.next_after(zxid).filter(|next| *next < end) {
+                zxid = next;
+                self.tell_some(common, zxid, None, needs_each);
+            }
+        }
+        self.tell(common, end, None);
+        common.commit(end);
+        self.confirmations.committed(end);
+        self.release_syncs(common);
     }
 
     fn announce(&mut self, common: &mut Common, now: Time, zxid: Zxid) {
@@ -278,9 +296,19 @@ impl Leader {
     /// Tells learners that `zxid` is committed. `leader`: the leader in the configuration that the
     /// transaction brings, if it brings one.
     pub(super) fn tell(&self, common: &mut Common, zxid: Zxid, leader: Option<ServerId>) {
+        self.tell_some(common, zxid, leader, |_| true);
+    }
+
+    fn tell_some(
+        &self,
+        common: &mut Common,
+        zxid: Zxid,
+        leader: Option<ServerId>,
+        is_meant: impl Fn(&Progress) -> bool,
+    ) {
         let mut entry: Option<Arc<[u8]>> = None;
         for (link, progress) in &self.links {
-            if !progress.is_registered() {
+            if !progress.is_registered() || !is_meant(progress) {
                 continue;
             }
             let mut inform = || {
@@ -354,3 +382,6 @@ impl Leader {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -381,6 +381,7 @@ impl Leader {
                     &format!("it sent {name} before introducing itself"),
                 );
             }
+            (Stage::Serving, Packet::TAKES_RUNS) => progress.takes_runs = !progress.observer,
             (_, Packet::Unknown(_)) => {}
             (stage, packet) => {
                 let text = format!("unexpected {} in stage {stage:?}", packet.name());

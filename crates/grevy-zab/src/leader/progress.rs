@@ -55,6 +55,8 @@ pub(crate) struct Progress {
     pub acknowledges: bool,
     /// Whether it takes restores.
     pub restores: bool,
+    /// Whether one COMMIT is enough for a run of transactions. Never true for an observer.
+    pub takes_runs: bool,
     pub stage: Stage,
     /// Committed transactions that are still to be sent, while it catches up.
     pub backlog: VecDeque<LogEntry>,
@@ -100,6 +102,7 @@ impl Progress {
             observer: false,
             acknowledges: false,
             restores: false,
+            takes_runs: false,
             stage: Stage::Connected,
             backlog: VecDeque::new(),
             came_with: Zxid::ZERO,

@@ -1,6 +1,6 @@
 //! A learner appends, acknowledges and commits the leader's transactions.
 
-use super::{Learner, Phase};
+use super::{Learner, LearnerKind, Phase};
 use crate::common::{Common, RoleEnded};
 use crate::history::{LogEntry, follows};
 use crate::output::Output;
@@ -75,7 +75,8 @@ impl Learner {
             return Ok(());
         }
         let expected = common.history.next_after(common.history.committed());
-        if expected != Some(zxid) {
+        let ends_run = || self.takes_runs(common) && common.history.contains(zxid);
+        if expected != Some(zxid) && !ends_run() {
             return Err(RoleEnded(format!(
                 "the leader committed {zxid}, but the next transaction is {}",
                 expected.map_or("none".into(), |zxid| format!("{zxid}"))
@@ -84,6 +85,14 @@ impl Learner {
         self.unwritten.check(common)?;
         common.commit(zxid);
         Ok(())
+    }
+
+    /// Whether this server lets its leader commit several transactions with one packet. A follower passes transactions
+    /// on to its observers from memory, where the beginning of a long run would be gone after the commit.
+    pub(super) fn takes_runs(&self, common: &Common) -> bool {
+        common.leader_confirms
+            && self.kind == LearnerKind::Follower
+            && !common.limits.observer_masters
     }
 
     /// Goes on when more of the log is durable.

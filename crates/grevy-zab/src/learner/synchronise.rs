@@ -245,6 +245,9 @@ impl Learner {
             .min(self.committed)
             .min(common.history.last());
         self.send(common, Packet::Ack(Zxid::new(self.epoch, 0)));
+        if self.takes_runs(common) {
+            self.send(common, Packet::TAKES_RUNS);
+        }
         common.commit(self.committed.min(common.history.last()));
         common.activate(self.committed_config());
         self.config = None;

@@ -484,3 +484,47 @@ fn an_empty_learner_notes_the_voters_of_a_leader_whose_vote_hid_its_history() {
     assert!(learner.promise(common, Epoch(2)).is_ok());
     assert!(common.voters.is_some());
 }
+
+/// Returns a follower with three proposals, and whether it has asked for runs.
+fn with_three_proposals(is_grevy: bool, relays: bool) -> (Peer, bool) {
+    let mut peer = member(1, at(1, 3), at(1, 7));
+    peer.common.limits.observer_masters = relays;
+    promise_to(&mut peer, 2, LINK, is_grevy);
+    let (zxid, config) = (at(2, 0), "".into());
+    peer.handle_packet(Time(0), LINK, Packet::Diff(at(1, 7)));
+    peer.handle_packet(Time(0), LINK, Packet::NewLeader { zxid, config });
+    peer.handle_packet(Time(0), LINK, Packet::UpToDate);
+    let packet = Packet::TAKES_RUNS;
+    let has_asked = save(&mut peer).contains(&Output::Send { link: LINK, packet });
+    for counter in 1..=3 {
+        let (zxid, entry) = (at(2, counter), [].into());
+        peer.handle_packet(Time(0), LINK, Packet::Proposal { zxid, entry });
+    }
+    (peer, has_asked)
+}
+
+#[test]
+fn a_grevy_leader_may_commit_a_run_with_one_packet() {
+    let (mut peer, has_asked) = with_three_proposals(true, false);
+    assert!(has_asked);
+    assert_eq!(peer.run_up_to(at(2, 2)), 2);
+    peer.handle_packet(Time(0), LINK, Packet::Commit(at(2, 2)));
+    assert_eq!(peer.committed(), at(2, 2));
+    assert_eq!(peer.run_up_to(at(2, 3)), 1);
+}
+
+#[test]
+fn a_run_of_a_java_leader_or_beyond_the_proposals_ends_the_connection() {
+    for (is_grevy, end) in [(false, at(2, 2)), (true, at(2, 4)), (true, at(2, 0))] {
+        let (mut peer, has_asked) = with_three_proposals(is_grevy, false);
+        assert_eq!(has_asked, is_grevy);
+        peer.handle_packet(Time(0), LINK, Packet::Commit(end));
+        assert_eq!((peer.committed(), peer.leader_link()), (at(1, 7), None));
+    }
+}
+
+#[test]
+fn a_follower_that_serves_observers_asks_for_no_runs() {
+    let (_, has_asked) = with_three_proposals(true, true);
+    assert!(!has_asked);
+}

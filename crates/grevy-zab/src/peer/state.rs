@@ -57,6 +57,15 @@ impl Peer {
         self.common.history.outstanding()
     }
 
+    /// Number of transactions that a COMMIT of `zxid` would commit now. A learner that still joins commits none.
+    pub fn run_up_to(&self, zxid: Zxid) -> usize {
+        let history = &self.common.history;
+        match &self.role {
+            Role::Learning(learner) if learner.serves() => history.outstanding_up_to(zxid),
+            _ => 0,
+        }
+    }
+
     /// The promises, as they are on the disk.
     pub fn epochs(&self) -> Epochs {
         self.common.epochs
