@@ -13,7 +13,7 @@ use crate::common::Common;
 use crate::history::LogEntry;
 use crate::learner::who_heals;
 use crate::output::{LinkId, Output};
-use crate::past::with_lost;
+use crate::past::{differ, with_lost};
 use crate::time::Time;
 use alloc::format;
 use alloc::vec::Vec;
@@ -73,6 +73,9 @@ impl Leader {
                 Ok(plan) => plan,
                 Err(obstacle) => return self.keep_waiting(common, link, last, obstacle),
             },
+            Plan::Snapshot if last == Zxid::ZERO && self.may_hide_unapplied(common, link) => {
+                return self.keep_waiting(common, link, last, Obstacle::Unapplied);
+            }
             plan => plan,
         };
         let needs_files = matches!(plan, Plan::Snapshot | Plan::Log { .. });
@@ -107,6 +110,21 @@ impl Leader {
             }
         }
         self.send_readable(common, now);
+    }
+
+    /// Whether a voter that reports no transactions may have some that a snapshot would lack (P26). A Grevy server that
+    /// doubts its files reports zxid 0, and tells the true end of its log only on the election port.
+    fn may_hide_unapplied(&self, common: &Common, link: LinkId) -> bool {
+        let unapplied = common.history.next_after(common.history.committed());
+        let grevy_learner = self.links.get(&link).filter(|it| it.acknowledges);
+        let (Some(first), Some(server)) = (unapplied, grevy_learner.and_then(|it| it.server))
+        else {
+            return false;
+        };
+        let has_none = common.pasts.get(&server).is_some_and(|past| {
+            past.end.is_some_and(|end| end < first) || differ(past.origin.number, common.number)
+        });
+        !self.is_established() && common.is_voter(server) && !has_none
     }
 
     /// Leaves a learner as it is until this leader is established. The learner cannot help with that.

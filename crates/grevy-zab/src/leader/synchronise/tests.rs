@@ -1,15 +1,16 @@
 use crate::common::Epochs;
 use crate::membership::EnsembleMembers;
 use crate::output::{LinkId, Output, Part};
+use crate::past::Past;
 use crate::testing::{
-    at, elect, elected, established, follower, introduce_from, leader, leader_after, learner_info,
-    member_of, outputs, save,
+    at, elect, elected, established, follower, introduce_from, introduce_grevy, leader,
+    leader_after, learner_info, member_of, outputs, save,
 };
 use crate::time::Time;
 use alloc::format;
 use core::time::Duration;
 use grevy_proto::quorum::Packet;
-use grevy_proto::{Epoch, Zxid};
+use grevy_proto::{Epoch, ServerId, Zxid};
 
 /// Returns what the learner behind `link` is sent first; `None`: nothing yet.
 fn answer(peer: &mut crate::Peer, link: LinkId, last_zxid: Zxid) -> Option<&'static str> {
@@ -108,6 +109,54 @@ fn a_healing_server_gets_its_snapshot_only_from_an_established_leader() {
     assert_eq!(answer_of(&mut peer, LinkId(3), -1003, Zxid::ZERO), None);
     peer.handle_packet(Time(0), LinkId(1), Packet::Ack(at(9, 0)));
     assert!(outputs(&mut peer).contains(&Output::TakeSnapshot));
+}
+
+/// Returns a leader with two unapplied transactions, and its answer to a Grevy voter that reports zxid 0.
+/// `told`: the number of the voter's history and the end of its log, as told on the election port.
+fn answer_to_doubtful(told: Option<(u64, Zxid)>) -> (crate::Peer, bool) {
+    let mut peer = with_proposals(2);
+    peer.common.number = 98;
+    let mut peer = leader(peer);
+    if let Some((number, end)) = told {
+        let mut past = Past::default();
+        (past.origin.number, past.end) = (number, Some(end));
+        peer.common.pasts.insert(ServerId(3), past);
+    }
+    introduce_grevy(&mut peer, Time(0), LinkId(3), 3, 8);
+    let accepted = Packet::AckEpoch {
+        last_zxid: Zxid::ZERO,
+        current_epoch: None,
+    };
+    peer.handle_packet(Time(0), LinkId(3), accepted);
+    let gets_snapshot = outputs(&mut peer).contains(&Output::TakeSnapshot);
+    (peer, gets_snapshot)
+}
+
+#[test]
+fn a_voter_that_doubts_its_files_keeps_its_copy_of_unapplied_transactions() {
+    for (told, expected) in [
+        (Some((98, at(2, 1))), false),
+        (Some((0, at(2, 2))), false),
+        (None, false),
+        (Some((98, at(1, 7))), true),
+        (Some((0, Zxid::ZERO)), true),
+        // Another history has no copy.
+        (Some((55, at(2, 1))), true),
+    ] {
+        let (_, gets_snapshot) = answer_to_doubtful(told);
+        assert_eq!(gets_snapshot, expected, "{told:?}");
+    }
+}
+
+#[test]
+fn a_voter_that_doubts_its_files_is_served_once_the_leader_is_established_or_has_reloaded() {
+    let (mut peer, _) = answer_to_doubtful(None);
+    peer.handle_packet(Time(0), LinkId(1), Packet::Ack(at(9, 0)));
+    assert!(save(&mut peer).contains(&Output::TakeSnapshot));
+
+    let (mut peer, _) = answer_to_doubtful(None);
+    peer.step_down(Time(0), "no quorum has formed");
+    assert!(outputs(&mut peer).contains(&Output::Reload));
 }
 
 #[test]
@@ -391,10 +440,10 @@ fn a_snapshot_that_no_learner_waits_for_keeps_no_transactions_in_memory() {
 fn promises_of_voters_with_the_same_history_prove_an_epoch() {
     let mut peer = member_of(2, at(1, 3), at(1, 7), Epoch(9));
     elect(&mut peer, 1);
-    let mut past = crate::past::Past::default();
+    let mut past = Past::default();
     (past.holds, past.epoch) = (crate::past::Holds::Data, 5);
     (past.origin.number, peer.common.number) = (98, 98);
-    let others = [1, 3].map(|id| (grevy_proto::ServerId(id), past.clone()));
+    let others = [1, 3].map(|id| (ServerId(id), past.clone()));
     peer.common.pasts.extend(others);
     let mut peer = leader_after(peer, Epoch(9));
     assert_eq!(answer(&mut peer, LinkId(3), at(5, 2)), Some("SNAP"));
