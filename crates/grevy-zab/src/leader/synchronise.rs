@@ -121,10 +121,13 @@ impl Leader {
         else {
             return false;
         };
-        let has_none = common.pasts.get(&server).is_some_and(|past| {
-            past.end.is_some_and(|end| end < first) || differ(past.origin.number, common.number)
-        });
-        !self.is_established() && common.is_voter(server) && !has_none
+        let is_current = !common.silent_voters.contains(&server);
+        let has_none = is_current
+            && common.pasts.get(&server).is_some_and(|past| {
+                past.end.is_some_and(|end| end < first) || differ(past.origin.number, common.number)
+            });
+        // A leader without its files cannot reload. Waiting would keep the only trusted state off all disks.
+        !self.is_established() && common.is_voter(server) && !has_none && !common.lacks_files
     }
 
     /// Leaves a learner as it is until this leader is established. The learner cannot help with that.

@@ -114,6 +114,14 @@ fn a_healing_server_gets_its_snapshot_only_from_an_established_leader() {
 /// Returns a leader with two unapplied transactions, and its answer to a Grevy voter that reports zxid 0.
 /// `told`: the number of the voter's history and the end of its log, as told on the election port.
 fn answer_to_doubtful(told: Option<(u64, Zxid)>) -> (crate::Peer, bool) {
+    answer_to_doubtful_after(told, |_| {})
+}
+
+/// Like [`answer_to_doubtful`], after a `change` of the leader.
+fn answer_to_doubtful_after(
+    told: Option<(u64, Zxid)>,
+    change: impl FnOnce(&mut crate::Peer),
+) -> (crate::Peer, bool) {
     let mut peer = with_proposals(2);
     peer.common.number = 98;
     let mut peer = leader(peer);
@@ -121,7 +129,9 @@ fn answer_to_doubtful(told: Option<(u64, Zxid)>) -> (crate::Peer, bool) {
         let mut past = Past::default();
         (past.origin.number, past.end) = (number, Some(end));
         peer.common.pasts.insert(ServerId(3), past);
+        peer.common.silent_voters.remove(&ServerId(3));
     }
+    change(&mut peer);
     introduce_grevy(&mut peer, Time(0), LinkId(3), 3, 8);
     let accepted = Packet::AckEpoch {
         last_zxid: Zxid::ZERO,
@@ -146,6 +156,20 @@ fn a_voter_that_doubts_its_files_keeps_its_copy_of_unapplied_transactions() {
         let (_, gets_snapshot) = answer_to_doubtful(told);
         assert_eq!(gets_snapshot, expected, "{told:?}");
     }
+}
+
+#[test]
+fn an_end_that_was_told_before_this_election_proves_nothing() {
+    let (_, gets_snapshot) = answer_to_doubtful_after(Some((98, at(1, 7))), |peer| {
+        peer.common.silent_voters.insert(ServerId(3));
+    });
+    assert!(!gets_snapshot);
+}
+
+#[test]
+fn a_leader_whose_files_were_deleted_sends_a_doubtful_voter_its_state_at_once() {
+    let (_, gets_snapshot) = answer_to_doubtful_after(None, |peer| peer.set_lacks_files(true));
+    assert!(gets_snapshot);
 }
 
 #[test]
