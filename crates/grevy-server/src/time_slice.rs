@@ -29,6 +29,14 @@ pub fn shorten() {
     }
 }
 
+/// Gives the calling thread the usual time slices again.
+pub fn restore() {
+    if IS_SHORT.replace(false) {
+        #[cfg(target_os = "linux")]
+        linux::restore();
+    }
+}
+
 /// Offers the processor to other threads, if the calling thread has short slices. With usual ones, each offer
 /// would lose it milliseconds beside a busy program.
 pub fn give_way() {
@@ -61,6 +69,8 @@ mod linux {
 
     /// The shortest slice that Linux grants, in ns.
     pub const SLICE: u64 = 100_000;
+    /// The value that asks for the usual slice.
+    const USUAL: u64 = 0;
     /// Arguments of the system calls.
     const THIS_THREAD: c_long = 0;
     const NO_FLAGS: c_long = 0;
@@ -75,21 +85,29 @@ mod linux {
         (code == 0).then_some(found)
     }
 
-    /// Keeps the priority that the operator has chosen, and leaves other policies than the usual one alone. Returns
-    /// whether the slices are short now.
+    /// Returns whether the slices are short now.
     pub fn shorten() -> bool {
+        ask_for(SLICE);
+        attributes().is_some_and(|it| it.sched_runtime == SLICE)
+    }
+
+    pub fn restore() {
+        ask_for(USUAL);
+    }
+
+    /// Keeps the priority that the operator has chosen, and leaves other policies than the usual one alone.
+    fn ask_for(slice: u64) {
         let is_usual = |it: &sched_attr| it.sched_policy == libc::SCHED_OTHER as u32;
         let Some(mut wanted) = attributes().filter(is_usual) else {
-            return false;
+            return;
         };
-        wanted.sched_runtime = SLICE;
+        wanted.sched_runtime = slice;
         // Threads that this one starts do long work, and get usual slices. The flag would also take away a high priority.
         if wanted.sched_nice >= 0 {
             wanted.sched_flags |= libc::SCHED_FLAG_RESET_ON_FORK as u64;
         }
         // SAFETY: the call reads the structure, whose size the system has filled in. A refusal changes nothing.
         unsafe { syscall(SYS_sched_setattr, THIS_THREAD, &raw const wanted, NO_FLAGS) };
-        attributes().is_some_and(|it| it.sched_runtime == SLICE)
     }
 }
 
@@ -127,5 +145,18 @@ mod tests {
         // Older kernels tell no slice.
         let shortened = before.map(|(nice, slice)| (nice, slice.min(linux::SLICE)));
         assert_eq!((after, started), (shortened, before));
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_thread_gets_its_usual_slices_back() {
+        let slice = || linux::attributes().map(|it| it.sched_runtime);
+        let work = move || {
+            let before = slice();
+            shorten();
+            restore();
+            assert_eq!((slice(), IS_SHORT.get()), (before, false));
+        };
+        std::thread::spawn(work).join().unwrap();
     }
 }

@@ -18,6 +18,7 @@ use crate::storage::purging;
 use crate::storage::recovery::Files;
 use crate::storage::shared::Shared;
 use crate::storage::snapshot_thread::Snapshotter;
+use crate::time_slice;
 use grevy_proto::restore::is_restore;
 use grevy_proto::{Epoch, Zxid};
 use grevy_storage::epochs::EpochError;
@@ -152,7 +153,11 @@ pub fn run(shared: &Arc<Shared>, mut files: Files, helpers: &mut Helpers) -> boo
         let patience = unsynced_since.map_or(deleted::INTERVAL, |_| IDLE);
         let is_idle = !shared.log.take(&mut batch, patience, are_many);
         let tasks: usize = batch.iter().map(LogItem::tasks).sum();
+        let were_many = are_many;
         (are_many, was_one) = (tasks >= MANY, tasks == 1);
+        if are_many != were_many {
+            suit_time_slices(shared, are_many);
+        }
         if unsynced_since.is_some_and(|since| is_idle || since.elapsed() > MARK_INTERVAL) {
             if let Err(error) = files.log.sync_mark() {
                 give_up(shared, &error.into());
@@ -197,6 +202,16 @@ pub fn run(shared: &Arc<Shared>, mut files: Files, helpers: &mut Helpers) -> boo
                 return false;
             }
         }
+    }
+}
+
+/// Gives up the short time slices while batches are large. With short ones, this thread would sync before others have
+/// filled the next batch. A server that runs alone keeps them, because there this thread answers all writes.
+fn suit_time_slices(shared: &Shared, are_many: bool) {
+    match are_many {
+        _ if shared.is_alone() => {}
+        true => time_slice::restore(),
+        false => time_slice::shorten(),
     }
 }
 
