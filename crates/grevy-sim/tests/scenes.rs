@@ -713,10 +713,7 @@ fn wrong_data_is_replaced_or_leaves_a_copy_of_the_right_data() {
 
 #[test]
 fn right_data_that_is_replaced_without_a_copy_is_seen() {
-    // In some runs, the right data wins.
-    let is_seen = |seed| {
-        let outcome = wrong_data(seed, Spoiled::NeededLeader, Some(Bug::TrustsWrongLeader));
-        outcome.violations.iter().any(|it| it.property == "P33")
-    };
-    assert!((1..=4).any(is_seen));
+    // The seed must let the wrong data win. About two of three do.
+    let outcome = wrong_data(2, Spoiled::NeededLeader, Some(Bug::TrustsWrongLeader));
+    assert!(outcome.violations.iter().any(|it| it.property == "P33"));
 }
