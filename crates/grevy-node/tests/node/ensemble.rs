@@ -405,3 +405,23 @@ fn states_behind_a_java_snapshot_leave_no_digests_until_the_join_ends() {
         assert_eq!(cluster.node(0).digests().to_vec().len(), expected);
     }
 }
+
+#[test]
+fn learners_count_a_commit_for_each_transaction_of_a_run() {
+    let (mut cluster, [leader, one, other]) = crate::turns::started(|_| ());
+    let client = crate::turns::open(&mut cluster, leader);
+    cluster.finish_all();
+    let counts = |it: &Cluster| {
+        [one, other, crate::turns::OBSERVER].map(|at| it.node(at).tally().commits_received)
+    };
+    let before = counts(&cluster);
+    // One sync of each disk covers all ten writes, so the leader commits them together.
+    cluster.stuck.extend([leader, one, other]);
+    for number in 0..10 {
+        cluster.create(leader, client, &format!("/{number}"));
+    }
+    cluster.finish_all();
+    cluster.stuck.clear();
+    cluster.finish_all();
+    assert_eq!(counts(&cluster), before.map(|count| count + 10));
+}
