@@ -224,6 +224,11 @@ impl Connection {
         self.id
     }
 
+    /// Whether the connection's first frame is still to come.
+    pub fn awaits_handshake(&self) -> bool {
+        matches!(self.state, State::New)
+    }
+
     /// The session, once it is open.
     pub fn session(&self) -> Option<SessionId> {
         match self.state {

@@ -19,6 +19,7 @@ pub mod reads;
 pub mod session_clock;
 pub mod time;
 mod turns;
+pub mod unread_handshakes;
 pub mod watches;
 
 mod apply;

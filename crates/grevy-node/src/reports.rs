@@ -13,7 +13,7 @@ use crate::time::{Now, Time};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
-use grevy_proto::quorum::{ECHO, Packet, UNASKED};
+use grevy_proto::quorum::{ECHO, Packet, UNASKED, UNREAD};
 use grevy_proto::{SessionId, Zxid};
 use grevy_zab::LinkId;
 use search::Search;
@@ -214,6 +214,10 @@ impl Node {
         self.reports.insert(link, now.time);
         self.hear_waiting_syncs(now.time, link);
         for sign in signs::read(heard, now.time, self.patience().max(RETRY)) {
+            if sign.session == UNREAD {
+                self.handshakes_wait_at_learner(now.time);
+                continue;
+            }
             self.clock
                 .reported(sign.session, sign.timeout, link, sign.at, &self.reports);
         }

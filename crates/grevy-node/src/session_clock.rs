@@ -59,6 +59,8 @@ struct Session {
     is_excused: bool,
     /// Whether it got its full timeout for a time without service, and has shown no sign of life since.
     is_restarted: bool,
+    /// The time by which unread handshakes have put its deadline off since its last sign of life.
+    spared_ms: u32,
 }
 
 impl Session {
@@ -74,6 +76,7 @@ impl Session {
             asked_elsewhere: false,
             is_excused: false,
             is_restarted: false,
+            spared_ms: 0,
         }
     }
 
@@ -97,7 +100,7 @@ impl Session {
     /// Moves the deadline on for a sign of life.
     fn renew(&mut self, id: SessionId, deadline: Time, deadlines: &mut Deadlines) {
         if deadline > self.deadline {
-            (self.is_excused, self.is_restarted) = (false, false);
+            (self.is_excused, self.is_restarted, self.spared_ms) = (false, false, 0);
         }
         self.put_off(id, deadline, deadlines);
     }
@@ -119,6 +122,8 @@ pub struct SessionClock {
     deadlines: Deadlines,
     /// Due sessions that have left the `deadlines` to let others pass, each with its deadline. Some may be heard or closed by now.
     aside: VecDeque<(Time, SessionId)>,
+    /// The time until which due sessions wait for [unread handshakes](crate::unread_handshakes).
+    handshakes_until: Time,
 }
 
 impl SessionClock {
@@ -129,6 +134,7 @@ impl SessionClock {
             sessions: BTreeMap::new(),
             deadlines: Deadlines::default(),
             aside: VecDeque::new(),
+            handshakes_until: Time(0),
         }
     }
 
@@ -508,6 +514,7 @@ impl SessionClock {
             self.heard(session, heard);
         }
         self.await_report(session, now, reports);
+        self.spare_for_handshakes(session, now);
         self.is_due(session, now)
     }
 
@@ -535,6 +542,23 @@ impl SessionClock {
         if entry.other_reporter.is_some() || entry.reporter.as_ref().is_some_and(is_awaited) {
             self.put_off(session, now + self.tick / 2);
         }
+    }
+
+    /// Lets sessions that become due before `until` wait for [unread handshakes](crate::unread_handshakes).
+    pub(crate) fn await_handshakes(&mut self, until: Time) {
+        self.handshakes_until = until;
+    }
+
+    /// Puts off the end of a due session while handshakes wait, by one timeout in all.
+    fn spare_for_handshakes(&mut self, session: SessionId, now: Time) {
+        let waits = |entry: &&mut Session| entry.deadline <= now && now < self.handshakes_until;
+        let Some(entry) = self.sessions.get_mut(&session).filter(waits) else {
+            return;
+        };
+        let left = entry.timeout_ms.saturating_sub(entry.spared_ms);
+        let more = (self.handshakes_until - entry.deadline).min(Duration::from_millis(left.into()));
+        entry.spared_ms += millis(more);
+        entry.put_off(session, entry.deadline + more, &mut self.deadlines);
     }
 
     /// Gives all sessions time to be heard after a `pause` in which this server could hear nobody. Each gets at least a

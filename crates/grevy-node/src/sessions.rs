@@ -16,7 +16,7 @@ use crate::signs::Sign;
 use crate::time::{Now, Time};
 use crate::watches::Watches;
 use core::time::Duration;
-use grevy_proto::quorum::{AGE, Packet};
+use grevy_proto::quorum::{Packet, UNREAD};
 use grevy_proto::{Encode, OpCode, ServerId, SessionId};
 use grevy_tree::Tree;
 use grevy_zab::LinkId;
@@ -76,8 +76,8 @@ impl Node {
     }
 
     fn resume(&mut self, now: Now, clients: &impl Clients, ask: Connect) {
-        // Between servers, the numbers from `AGE` to -1 stand for no session.
-        if (AGE.0..0).contains(&ask.session.0) {
+        // Between servers, the numbers from `UNREAD` to -1 stand for no session.
+        if (UNREAD.0..0).contains(&ask.session.0) {
             clients.with(ask.client, |c| c.session_refused(ask.session));
             return;
         }

@@ -37,6 +37,10 @@ pub const UNASKED: Zxid = Zxid(i64::MIN);
 /// so long ago. Earlier versions pass over the entry, as over any unknown session.
 pub const AGE: SessionId = SessionId(-5);
 
+/// The session in a learner's [`Packet::Ping`] that stands for all clients whose handshakes wait unread. Earlier versions and
+/// Java servers pass over the entry, as over any unknown session.
+pub const UNREAD: SessionId = SessionId(-6);
+
 /// The session in a [`Packet::Revalidate`] that asks whether the leader is one of ZooKeeper's servers. The question has a mark in
 /// place of a zxid. Only these servers send that field back, which makes their answer `valid`.
 pub const ECHO: SessionId = SessionId(-4);

@@ -281,6 +281,7 @@ impl Server {
         tasks.spawn(crate::clients::bound::enforce(serving.clone(), events));
         timer::allow_for_slow_start(driver, self.recovered_at);
         tasks.spawn(timer::run(driver.clone()));
+        tasks.spawn(timer::watch_handshakes(driver.clone()));
         tasks.spawn(timer::enforce_deadlines(driver.clone(), serving.clone()));
         if !driver.is_alone() {
             tasks.spawn(lost::run(self.parts.clone()));

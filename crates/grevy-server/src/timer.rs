@@ -5,6 +5,7 @@ use crate::clients::shared::Shared;
 use crate::clients::watch_limit::WatchLimit;
 use crate::driver::Driver;
 use crate::metrics::process;
+use grevy_node::unread_handshakes::LONG_WAIT;
 use grevy_node::{Now, Time};
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +16,8 @@ use tracing::warn;
 const BEAT: Duration = Duration::from_millis(250);
 /// Most checks in a row that spare connections without a session, because of pauses. These take a second of running.
 const SPARING_ROUNDS: u32 = 40;
+/// Wait of a handshake from which on the log has a warning.
+const SLOW_HANDSHAKE: Duration = Duration::from_secs(1);
 
 /// Notices a pause of the whole process. Clients and other servers are then heard before any
 /// session expires.
@@ -69,6 +72,33 @@ fn set_alarm(driver: &Driver) {
         let at = node.next_timeout().map_or(next, |known| known.min(next));
         driver.alarm.set(Some(at));
     });
+}
+
+/// Tells the node of handshakes that wait unread, until the server stops.
+pub(crate) async fn watch_handshakes(driver: Arc<Driver>) {
+    let mut is_told = false;
+    loop {
+        tokio::time::sleep(LONG_WAIT).await;
+        let began = driver.clock.time();
+        let oldest = driver.clients.oldest_unread().await;
+        let waited = oldest.map_or(Duration::ZERO, |since| began - since);
+        if waited < LONG_WAIT {
+            is_told = false;
+            continue;
+        }
+        let now = driver.clock.now();
+        driver.with_node(|node, _| node.handshakes_wait(now));
+        // A pause of the whole process has a line of its own.
+        let is_remarkable =
+            waited >= SLOW_HANDSHAKE && !driver.pulse.has_stood_still(now.time, waited);
+        if is_remarkable && !std::mem::replace(&mut is_told, true) {
+            warn!(
+                "new connections have waited {} ms for this server to read their handshakes. Silent sessions \
+                 last up to twice their timeout meanwhile. Check the load of this machine, and how many clients connect",
+                waited.as_millis()
+            );
+        }
+    }
 }
 
 /// Number of connections after which the thread's other tasks have their turn. More turns would delay the pulse.

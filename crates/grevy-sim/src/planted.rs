@@ -78,6 +78,8 @@ pub enum Bug {
     OverlooksUnread,
     /// Expires sessions although their clients wait for the answer to a handshake.
     ForgetsHandshakes,
+    /// Expires sessions although handshakes wait unread.
+    OverlooksNewcomers,
     /// Expires sessions without waiting for a late learner's report.
     EndsUnasked,
     /// Keeps no copy of data that the leader's snapshot replaces.
@@ -161,6 +163,7 @@ impl Bug {
         Self::ForgetsPauses,
         Self::OverlooksUnread,
         Self::ForgetsHandshakes,
+        Self::OverlooksNewcomers,
         Self::EndsUnasked,
         Self::DeletesWhatItGivesUp,
         Self::GivesUpForEver,

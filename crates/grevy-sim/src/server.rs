@@ -156,6 +156,8 @@ pub enum Task {
     Draft,
     /// Ends a closing connection that has lingered long enough.
     Linger(LinkId),
+    /// Looks whether the handshake on a client's link still waits for a worker.
+    Unread(LinkId),
     /// Lets the log's thread look at its queue.
     LogWake,
     /// Tells the log's thread that the disk is done.
@@ -364,6 +366,7 @@ impl Server {
             Task::Submit(client) => self.submit(ctx, client),
             Task::Draft => self.advance_held(ctx),
             Task::Linger(link) => self.linger(ctx, link),
+            Task::Unread(link) => self.look_for_handshake(ctx, link),
             Task::LogWake => self.log_wake(ctx),
             Task::LogDone => self.log_done(ctx),
             Task::LogIdle(number) => self.log_idle(ctx, number),

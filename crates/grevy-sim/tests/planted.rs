@@ -291,6 +291,7 @@ fn every_bug_of_an_ensemble_is_found() {
         &Bug::ForgetsPauses,
         &Bug::OverlooksUnread,
         &Bug::ForgetsHandshakes,
+        &Bug::OverlooksNewcomers,
         &Bug::EndsUnasked,
         &Bug::DeletesWhatItGivesUp,
         &Bug::GivesUpForEver,

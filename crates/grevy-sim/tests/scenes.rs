@@ -355,6 +355,18 @@ fn hanging_disks_end_no_session_of_a_client_that_waits_to_resume() {
 }
 
 #[test]
+fn unread_handshakes_keep_the_sessions_of_their_clients() {
+    check_deaf_servers(Deafness::UnreadHandshakes, Bug::OverlooksNewcomers, "P17");
+}
+
+/// A client of this run gives up its connection while all workers are starved.
+#[test]
+fn starved_workers_end_no_session_of_a_client_that_comes_back() {
+    let outcome = deaf_servers(1_571_080, Deafness::StarvedWorkers, None);
+    assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+}
+
+#[test]
 fn narrow_links_end_no_session_of_a_live_client() {
     check_deaf_servers(Deafness::NarrowLinks, Bug::AwaitsWholePackets, "L2");
 }

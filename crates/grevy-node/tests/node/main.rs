@@ -41,5 +41,6 @@ mod stopping;
 mod stuck_disks;
 mod successor;
 mod turns;
+mod unread_handshakes;
 mod waiting_resumes;
 mod world;

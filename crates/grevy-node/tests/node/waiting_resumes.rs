@@ -37,21 +37,28 @@ fn resume_behind_stuck_write(
     (client, session)
 }
 
+/// Starts an ensemble. Returns its voters, and the server at which the `case` has its clients.
+pub fn started_for(case: &str) -> (Cluster, [usize; 3], usize) {
+    let (cluster, voters) = started(|it| {
+        it.sync_limit = 60;
+        it.limits.observer_masters = case == "behind a follower";
+        it.configure(|config| {
+            config.local_sessions = case == "local";
+            config.upgrade_local_sessions = case == "local";
+        });
+    });
+    let at = match case {
+        "leader" => voters[0],
+        "follower" | "local" => voters[1],
+        _ => OBSERVER,
+    };
+    (cluster, voters, at)
+}
+
 #[test]
 fn a_session_lasts_while_its_handshake_waits_for_a_commit() {
     for case in ["follower", "observer", "behind a follower", "local"] {
-        let (mut cluster, voters) = started(|it| {
-            it.sync_limit = 60;
-            it.limits.observer_masters = case == "behind a follower";
-            it.configure(|config| {
-                config.local_sessions = case == "local";
-                config.upgrade_local_sessions = case == "local";
-            });
-        });
-        let at = match case {
-            "follower" | "local" => voters[1],
-            _ => OBSERVER,
-        };
+        let (mut cluster, voters, at) = started_for(case);
         let (client, session) = resume_behind_stuck_write(&mut cluster, voters, at);
         cluster.run_for(8 * TICK);
         assert_eq!(cluster.session(at, client), None, "{case}");

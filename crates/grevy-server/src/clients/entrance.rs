@@ -156,6 +156,8 @@ impl Door {
         }
         let stream = stream.into_std()?;
         let ids = self.shared.clients.arrive(peer.ip());
+        let now = self.shared.clock.time();
+        self.shared.clients.unread.admit(&stream, now);
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         // Sending cannot fail: the workers end only after the listener.
         let _ = self.workers[turn % self.workers.len()].send(Accepted {

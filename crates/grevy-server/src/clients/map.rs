@@ -8,6 +8,7 @@ use crate::clients::handshakes::Handshakes;
 use crate::clients::intake::Intake;
 use crate::clients::places::Wanted;
 use crate::clients::room::Trip;
+use crate::clients::unread::Unread;
 use crate::load::Load;
 use crate::stats::{Batch, Sent, Stats};
 use grevy_node::auth::ip_id;
@@ -51,6 +52,7 @@ pub struct ClientMap {
     /// The steps of TLS handshakes that wait.
     pub(super) handshakes: Arc<Handshakes>,
     pub(super) wanted: Wanted,
+    pub(super) unread: Unread,
     map: RwLock<ById>,
     /// When each client was last heard whose connection has ended, until the node knows of the end.
     /// Otherwise, its session could expire in between.

@@ -310,12 +310,21 @@ pub fn wait_for_end(mut stream: TcpStream) {
 
 /// A request for a new session.
 pub fn connect_frame(timeout: Duration) -> Vec<u8> {
+    handshake(SessionId::NONE, &[0; 16], timeout)
+}
+
+/// A request to resume a session.
+pub fn resume_frame(session: SessionId, timeout: Duration) -> Vec<u8> {
+    handshake(session, &session.password(), timeout)
+}
+
+fn handshake(session: SessionId, password: &[u8], timeout: Duration) -> Vec<u8> {
     let request = ConnectRequest {
         protocol_version: 0,
         last_zxid_seen: Zxid::ZERO,
         timeout: timeout.as_millis() as i32,
-        session: SessionId::NONE,
-        password: Some(&[0; 16]),
+        session,
+        password: Some(password),
         read_only: Some(false),
     };
     let mut bytes = Vec::new();

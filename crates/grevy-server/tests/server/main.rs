@@ -33,5 +33,6 @@ mod template;
 mod test_server;
 mod tls;
 mod trust;
+mod unread;
 mod watchers;
 mod words;

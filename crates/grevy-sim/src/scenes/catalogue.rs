@@ -51,6 +51,7 @@ const ALL: &[Entry] = &[
     ("deaf_servers/narrow_links", |seed| deaf_servers(seed, Deafness::NarrowLinks, None)),
     ("deaf_servers/slow_learner", |seed| deaf_servers(seed, Deafness::SlowLearner, None)),
     ("deaf_servers/starved_workers", |seed| deaf_servers(seed, Deafness::StarvedWorkers, None)),
+    ("deaf_servers/unread_handshakes", |seed| deaf_servers(seed, Deafness::UnreadHandshakes, None)),
     ("dying_clients/absent", |seed| dying_clients(seed, Trouble::Absent, None)),
     ("dying_clients/flapping", |seed| dying_clients(seed, Trouble::Flapping, None)),
     ("dying_clients/leader_lost", |seed| dying_clients(seed, Trouble::LeaderLost, None)),

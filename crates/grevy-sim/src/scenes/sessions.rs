@@ -25,6 +25,8 @@ pub enum Deafness {
     NarrowLinks,
     /// The followers' disks hang behind a write, and clients wait there to resume their sessions.
     HangingDisks,
+    /// All clients lose their connections, and come back to a server whose workers get no processor.
+    UnreadHandshakes,
 }
 
 /// Session timeout in ticks, 2 s in all. Clients leave a silent connection after two thirds of
@@ -44,8 +46,10 @@ pub fn deaf_servers(seed: u64, deafness: Deafness, bug: Option<Bug>) -> Outcome 
         (ensemble.voters, ensemble.observers) = match (deafness, seed % 2) {
             (Deafness::FrozenLeader, 0) => (1, 0),
             (Deafness::NarrowLinks, 0) => (1, 2),
+            (Deafness::UnreadHandshakes, _) => (3, 1),
             _ => (3, 0),
         };
+        ensemble.masters = deafness == Deafness::UnreadHandshakes && seed % 3 == 0;
         ensemble.sync_ticks = match deafness {
             Deafness::NarrowLinks => 40,
             _ => 20,
@@ -80,6 +84,7 @@ pub fn deaf_servers(seed: u64, deafness: Deafness, bug: Option<Bug>) -> Outcome 
                 }
             }
             Deafness::HangingDisks => resume_behind_hanging_disks(world, leader),
+            Deafness::UnreadHandshakes => resume_at_starved_server(world, seed as usize % 4),
             Deafness::NarrowLinks => {
                 for (link, route) in &world.ctx.routes {
                     if matches!(route, Route::Servers { .. }) {
@@ -119,6 +124,18 @@ fn resume_behind_hanging_disks(world: &mut World, leader: usize) {
     world.run_for(Duration::from_millis(50));
     for (number, client) in world.clients.iter_mut().enumerate().skip(2) {
         client.favourite = Some(followers[number % 2]);
+        client.drop_link(&mut world.ctx, false);
+    }
+    world.run_for(HANGING);
+    punctual::none_ends_while_resuming(&mut world.ctx);
+}
+
+/// Starves the workers of one server. All live clients then move there.
+fn resume_at_starved_server(world: &mut World, server: usize) {
+    let until = world.ctx.schedule.now() + HANGING;
+    world.servers[server].starved = Some((Threads::Workers, until));
+    for client in &mut world.clients[1..] {
+        client.favourite = Some(server);
         client.drop_link(&mut world.ctx, false);
     }
     world.run_for(HANGING);

@@ -2,8 +2,10 @@
 
 use super::connections::Socket;
 use super::{Server, Task};
+use crate::net::LinkId;
 use crate::planted::Bug;
 use crate::world::Context;
+use grevy_node::unread_handshakes::LONG_WAIT;
 use grevy_node::{ClientId, Clients, Connection, Time};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -45,9 +47,25 @@ impl Server {
             && let Some(socket) = run.sockets.get_mut(client)
         {
             socket.unread.has_more.set(true);
+            if !std::mem::replace(&mut socket.unread.is_watched, true) {
+                self.schedule(ctx, LONG_WAIT.as_micros() as u64, Task::Unread(link));
+            }
         }
         self.schedule(ctx, until.0 - now.0, task);
         true
+    }
+
+    /// Tells the node for as long as the connection's handshake is not read, like `Unread` in the server.
+    pub(super) fn look_for_handshake(&mut self, ctx: &mut Context, link: LinkId) {
+        let now = self.now_of(ctx);
+        let waits = self.run.as_ref().and_then(|run| {
+            let client = run.by_link.get(&link)?;
+            run.connections.with(*client, |it| it.awaits_handshake())
+        });
+        if waits == Some(true) && ctx.options.bug != Some(Bug::OverlooksNewcomers) {
+            self.with_node(ctx, |node, _, _| node.handshakes_wait(now));
+            self.schedule(ctx, LONG_WAIT.as_micros() as u64, Task::Unread(link));
+        }
     }
 }
 
@@ -58,6 +76,8 @@ pub struct Unread {
     has_more: Cell<bool>,
     /// Time of the last look that found something, on the server's clock.
     noticed: Cell<Time>,
+    /// Whether a [`Task::Unread`] was scheduled.
+    is_watched: bool,
 }
 
 /// The clients' connections as the node uses them, like `ClientAccess` in the server.

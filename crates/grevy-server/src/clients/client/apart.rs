@@ -158,6 +158,7 @@ impl Serve {
     /// Has another thread answer a four-letter word.
     pub(super) fn ask_apart(&mut self, word: Word) {
         self.state = State::Asked;
+        self.client.shared.clients.unread.forget(self.client.id);
         self.client.pause();
         let answering = &self.client.shared.answering;
         answering.ask(&self.client, word);

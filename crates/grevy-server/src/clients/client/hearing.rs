@@ -7,6 +7,7 @@
 use super::{Client, Wire};
 use crate::clients::unsent::{since_arrival, since_delivery, unsent};
 use grevy_node::{CloseReason, Time};
+use parking_lot::MutexGuard;
 use socket2::{SockRef, TcpKeepalive};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -54,6 +55,21 @@ impl Client {
         heard = heard.max(wire.download.last_sign());
         wire.unreceived = (heard, unreceived);
         heard
+    }
+
+    /// Whether the first frame is still to come. A client with a long request has sent one.
+    pub(in crate::clients) fn awaits_handshake(&self) -> bool {
+        self.wire_soon()
+            .is_some_and(|it| it.conn.awaits_handshake())
+    }
+
+    /// The time since which bytes of the handshake have waited, in the socket or for a step of TLS. `None` if it is the client's turn.
+    pub(in crate::clients) fn unread_since(&self) -> Option<Time> {
+        let has_step =
+            |wire: MutexGuard<'_, Wire>| wire.tls.as_ref().is_some_and(|it| it.step.is_some());
+        let waits =
+            self.is_paused() || self.wire_soon().is_some_and(has_step) || self.unreceived() > 0;
+        waits.then(|| self.last_arrival().unwrap_or_else(|| self.last_frame()))
     }
 
     /// Returns two thirds of the session's timeout, if the client has been silent for longer. Most clients then try another connection.

@@ -99,6 +99,7 @@ impl Serve {
             protocol,
             is_linearizable,
         } = accepted;
+        shared.clients.unread.take_over(&stream);
         let stream = TcpStream::from_std(stream)?;
         let now = shared.clock.now();
         let id = shared.clients.next_id();
@@ -133,6 +134,7 @@ impl Serve {
             protocol,
         });
         client.shared.clients.insert(client.clone());
+        client.shared.clients.unread.watch(id);
         client.shared.newcomers.push(&client);
         Ok(Self {
             client,

@@ -1,0 +1,38 @@
+//! Clients that come back, and whose handshakes a server has not read yet.
+//!
+//! The server cannot tell which sessions these clients want. A worker may get no processor, or thousands of TLS handshakes may
+//! wait. All sessions that are due therefore wait, too, for one more timeout at most.
+
+use crate::node::Node;
+use crate::signs::Sign;
+use crate::time::{Now, Time};
+use core::time::Duration;
+use grevy_proto::quorum::UNREAD;
+
+/// The wait from which on a handshake counts as unread. The shell looks for such handshakes equally often.
+pub const LONG_WAIT: Duration = Duration::from_millis(250);
+
+impl Node {
+    /// Notes that a handshake has waited unread for [`LONG_WAIT`]. A learner tells its leader with the next report.
+    pub fn handshakes_wait(&mut self, now: Now) {
+        let until = self.end_of_wait(now.time);
+        self.local.clock.await_handshakes(until);
+        self.read_only.clock.await_handshakes(until);
+        if self.peer.leads() {
+            self.clock.await_handshakes(until);
+        } else if self.peer.leader_link().is_some() {
+            let sign = Sign::new(UNREAD, self.config.tick, now.time);
+            self.also_heard.push(sign);
+        }
+    }
+
+    /// Notes a learner's report that handshakes wait there.
+    pub(crate) fn handshakes_wait_at_learner(&mut self, now: Time) {
+        self.clock.await_handshakes(self.end_of_wait(now));
+    }
+
+    /// The time by which the shell has looked again, and a learner has reported the result.
+    fn end_of_wait(&self, now: Time) -> Time {
+        now + 2 * LONG_WAIT + self.config.tick
+    }
+}
