@@ -23,7 +23,7 @@ const REPORT_REST: Duration = Duration::from_micros(5);
 /// Number of signs from which on repeats are left out. A leader takes 174,000 in one report.
 const MANY_SIGNS: usize = 50_000;
 /// Longest wait of a Java client between two attempts at the same server.
-const RETRY: Duration = Duration::from_secs(2);
+pub(crate) const RETRY: Duration = Duration::from_secs(2);
 
 /// A leader that says nothing about itself. A Java server takes any PING as a report. The first release of Grevy would take an
 /// unasked one for an answer that confirms its syncs.

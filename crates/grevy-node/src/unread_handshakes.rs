@@ -4,6 +4,7 @@
 //! wait. All sessions that are due therefore wait, too, for one more timeout at most.
 
 use crate::node::Node;
+use crate::reports::RETRY;
 use crate::signs::Sign;
 use crate::time::{Now, Time};
 use core::time::Duration;
@@ -31,8 +32,8 @@ impl Node {
         self.clock.await_handshakes(self.end_of_wait(now));
     }
 
-    /// The time by which the shell has looked again, and a learner has reported the result.
+    /// Leaves time for the shell's next look, for a late report, and for a client that has given up and tries again.
     fn end_of_wait(&self, now: Time) -> Time {
-        now + 2 * LONG_WAIT + self.config.tick
+        now + self.config.tick + RETRY
     }
 }

@@ -37,8 +37,8 @@ pub const UNASKED: Zxid = Zxid(i64::MIN);
 /// so long ago. Earlier versions pass over the entry, as over any unknown session.
 pub const AGE: SessionId = SessionId(-5);
 
-/// The session in a learner's [`Packet::Ping`] that stands for all clients whose handshakes wait unread. Earlier versions and
-/// Java servers pass over the entry, as over any unknown session.
+/// The session in a learner's [`Packet::Ping`] that stands for all clients whose handshakes wait unread. Leaders of
+/// earlier versions and Java leaders pass over the entry, as over any unknown session.
 pub const UNREAD: SessionId = SessionId(-6);
 
 /// The session in a [`Packet::Revalidate`] that asks whether the leader is one of ZooKeeper's servers. The question has a mark in

@@ -14,6 +14,8 @@ const CASES: [&str; 5] = [
     "local",
 ];
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// Longest pause of a Java client between two attempts.
+const RETRY: Duration = Duration::from_secs(2);
 
 /// Resumes a session or opens one, and ends its connection. Returns the session; `None` if that has expired.
 fn visit(cluster: &mut Cluster, at: usize, session: SessionId) -> Option<SessionId> {
@@ -66,8 +68,19 @@ fn a_dead_session_ends_soon_after_the_last_handshake_is_read() {
             let (mut cluster, _, at) = started_for(case);
             let session = visit(&mut cluster, at, SessionId::NONE).unwrap();
             leave_unread(&mut cluster, at, unread);
-            cluster.run_for(TIMEOUT - unread + 3 * TICK + 2 * LONG_WAIT);
+            cluster.run_for(TIMEOUT - unread + 3 * TICK + RETRY);
             assert_eq!(visit(&mut cluster, at, session), None, "{case} {unread:?}");
         }
+    }
+}
+
+#[test]
+fn a_session_outlasts_the_pause_between_two_attempts_of_its_client() {
+    for case in CASES {
+        let (mut cluster, _, at) = started_for(case);
+        let session = visit(&mut cluster, at, SessionId::NONE).unwrap();
+        leave_unread(&mut cluster, at, TIMEOUT + 2 * TICK);
+        cluster.run_for(RETRY);
+        assert_eq!(visit(&mut cluster, at, session), Some(session), "{case}");
     }
 }

@@ -52,7 +52,7 @@ pub struct ClientMap {
     /// The steps of TLS handshakes that wait.
     pub(super) handshakes: Arc<Handshakes>,
     pub(super) wanted: Wanted,
-    pub(super) unread: Unread,
+    pub(crate) unread: Unread,
     map: RwLock<ById>,
     /// When each client was last heard whose connection has ended, until the node knows of the end.
     /// Otherwise, its session could expire in between.
@@ -114,6 +114,7 @@ impl ClientMap {
     /// called then. `heard`: when the client was last heard.
     pub fn remove(&self, client: &Client, heard: Time) {
         self.ended.lock().insert(client.id(), heard);
+        self.unread.forget(client.id());
         if self.map.write().remove(&client.id()).is_some() {
             self.depart(client.peer().ip());
         }

@@ -33,7 +33,7 @@ mod socket_memory;
 mod spill;
 mod throng;
 mod trickle;
-mod unread;
+pub(crate) mod unread;
 mod unsent;
 pub(crate) mod upkeep;
 mod uploads;

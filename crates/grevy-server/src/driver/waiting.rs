@@ -38,7 +38,10 @@ impl Message<'_> {
     pub fn pass_on(self, driver: &Driver, node: &mut Node, clients: &ClientAccess<'_>) {
         clients.release();
         match self {
-            Self::Open(now, ask) => node.open_session(now, &driver.tree.read(), clients, ask),
+            Self::Open(now, ask) => {
+                driver.clients.unread.forget(ask.client);
+                node.open_session(now, &driver.tree.read(), clients, ask);
+            }
             Self::Submit(now, client, requests) => {
                 let tree = driver.tree.read();
                 // These operations may delete many znodes that they do not name.

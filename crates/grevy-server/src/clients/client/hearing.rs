@@ -57,19 +57,19 @@ impl Client {
         heard
     }
 
-    /// Whether the first frame is still to come. A client with a long request has sent one.
-    pub(in crate::clients) fn awaits_handshake(&self) -> bool {
-        self.wire_soon()
-            .is_some_and(|it| it.conn.awaits_handshake())
-    }
-
-    /// The time since which bytes of the handshake have waited, in the socket or for a step of TLS. `None` if it is the client's turn.
+    /// The time since which a new connection's handshake has waited for this server; `None` if it is the client's turn.
+    /// Does not wait for the connection's lock, which a stuck thread may hold.
     pub(in crate::clients) fn unread_since(&self) -> Option<Time> {
-        let has_step =
-            |wire: MutexGuard<'_, Wire>| wire.tls.as_ref().is_some_and(|it| it.step.is_some());
-        let waits =
-            self.is_paused() || self.wire_soon().is_some_and(has_step) || self.unreceived() > 0;
-        waits.then(|| self.last_arrival().unwrap_or_else(|| self.last_frame()))
+        let is_idle = |wire: MutexGuard<'_, Wire>| {
+            wire.conn.awaits_handshake() && wire.tls.as_ref().is_none_or(|it| it.step.is_none())
+        };
+        // Bytes go from the socket to the task, then to a thread for TLS, and at last to the node.
+        let waits = self.unreceived() > 0
+            || self.is_receiving.load(Ordering::Acquire)
+            || self.is_paused()
+            || !self.wire.try_lock().is_some_and(is_idle);
+        let received = Time(self.received.load(Ordering::Relaxed));
+        waits.then(|| self.last_arrival().unwrap_or(received))
     }
 
     /// Returns two thirds of the session's timeout, if the client has been silent for longer. Most clients then try another connection.
