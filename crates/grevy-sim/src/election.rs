@@ -1,7 +1,7 @@
 //! The election ports. Any two servers share one connection, and only the newest message in each
 //! direction matters. The last message is sent again on the next connection.
 
-use crate::planted::{Bug, without_origin, without_servers};
+use crate::planted::{Bug, without_doubtful_end, without_origin, without_servers};
 use crate::random::Random;
 use crate::server::Server;
 use crate::world::{Context, Event as WorldEvent};
@@ -293,6 +293,7 @@ fn arrive(ctx: &mut Context, servers: &mut [Server], way: Way) {
             message.config = message.config.map(|config| match ctx.options.bug {
                 Some(Bug::MistakesHistories) => without_origin(&config).into(),
                 Some(Bug::OverlooksRivals) => without_servers(&config).into(),
+                Some(Bug::ForgetsDoubtfulLogs) => without_doubtful_end(&config).into(),
                 _ => config,
             });
             servers[way.to].election_message(ctx, way.from, &message);

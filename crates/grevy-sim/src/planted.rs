@@ -122,6 +122,8 @@ pub enum Bug {
     TrustsOldDrafts,
     /// Keeps no copy of data that is replaced because the leader's has another digest.
     TrustsWrongLeader,
+    /// Takes the log of a voter that doubts its files for empty.
+    ForgetsDoubtfulLogs,
 }
 
 impl Bug {
@@ -184,6 +186,7 @@ impl Bug {
         Self::KeepsStranded,
         Self::TrustsOldDrafts,
         Self::TrustsWrongLeader,
+        Self::ForgetsDoubtfulLogs,
     ];
 
     /// Returns the name for the command line.
@@ -199,12 +202,30 @@ impl Bug {
 
 /// Plants [`Bug::MistakesHistories`] in the configuration of a notification.
 pub fn without_origin(config: &str) -> String {
+    change_summary(config, |words| {
+        words.truncate(5);
+        words.extend(["0", "-"]);
+    })
+}
+
+/// Plants [`Bug::ForgetsDoubtfulLogs`] in the configuration of a notification.
+pub(crate) fn without_doubtful_end(config: &str) -> String {
+    change_summary(config, |words| {
+        if let ["remains", _, _, _, end, ..] = &mut words[..] {
+            *end = "0";
+        }
+    })
+}
+
+/// Changes the words in the summary of a history.
+fn change_summary(config: &str, change: impl Fn(&mut Vec<&str>)) -> String {
     let lines = config
         .lines()
         .map(|line| match line.strip_prefix("#history ") {
             Some(history) => {
-                let known: Vec<&str> = history.split(' ').take(5).collect();
-                format!("#history {} 0 -", known.join(" "))
+                let mut words = history.split(' ').collect();
+                change(&mut words);
+                format!("#history {}", words.join(" "))
             }
             None => line.to_owned(),
         });

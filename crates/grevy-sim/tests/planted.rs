@@ -307,6 +307,7 @@ fn every_bug_of_an_ensemble_is_found() {
         &Bug::KeepsStranded,
         &Bug::TrustsOldDrafts,
         &Bug::TrustsWrongLeader,
+        &Bug::ForgetsDoubtfulLogs,
     ];
     assert_eq!(missing, elsewhere);
 }

@@ -4,9 +4,9 @@ use grevy_sim::scenes::{
     Absence, Deafness, Failing, Loss, Order, Outage, Ports, RestoredFrom, Sessions, Spoiled,
     Trouble, WithoutVote, all_restored, backup_and_down, bare_quorum, change_broken_off,
     change_half_heard, change_interrupted, changing_masters, counter_runs_out, deaf_servers,
-    dying_clients, emptied_after_growth, emptied_and_down, emptied_beside_strange_data,
-    frozen_before_newleader, full_together, heir_that_stands_still, held_lock,
-    interrupted_elections, java_learners, lagging, lagging_and_damaged, leader_cut_off,
+    doubtful_voter, dying_clients, emptied_after_growth, emptied_and_down,
+    emptied_beside_strange_data, frozen_before_newleader, full_together, heir_that_stands_still,
+    held_lock, interrupted_elections, java_learners, lagging, lagging_and_damaged, leader_cut_off,
     leader_removed, lost_for_good, lost_server_returns, member_ran_alone, one_becomes_three,
     partial_partition, passing_data, promoted_behind_follower, restored_amid_faults,
     restored_and_down, restored_heir, restored_while_running, rolling_restart, short_reigns,
@@ -107,6 +107,22 @@ fn a_survivor_with_proposals_of_an_unknown_epoch_completes_a_bare_quorum() {
         met += outcome.counts.of("unknown epochs");
     }
     assert!(met >= SEEDS);
+}
+
+#[test]
+fn a_voter_without_epoch_files_keeps_its_copy_of_unapplied_transactions() {
+    let mut met = 0;
+    for seed in 1..=2 * SEEDS {
+        let outcome = doubtful_voter(seed, None);
+        assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+        met += outcome.counts.of("doubtful voters");
+    }
+    assert!(met >= SEEDS);
+    let found = (1..=4 * SEEDS).any(|seed| {
+        let outcome = doubtful_voter(seed, Some(Bug::ForgetsDoubtfulLogs));
+        outcome.violations.iter().any(|v| v.property == "P26")
+    });
+    assert!(found);
 }
 
 #[test]

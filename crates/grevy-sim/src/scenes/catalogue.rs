@@ -52,6 +52,7 @@ const ALL: &[Entry] = &[
     ("deaf_servers/slow_learner", |seed| deaf_servers(seed, Deafness::SlowLearner, None)),
     ("deaf_servers/starved_workers", |seed| deaf_servers(seed, Deafness::StarvedWorkers, None)),
     ("deaf_servers/unread_handshakes", |seed| deaf_servers(seed, Deafness::UnreadHandshakes, None)),
+    ("doubtful_voter", |seed| doubtful_voter(seed, None)),
     ("dying_clients/absent", |seed| dying_clients(seed, Trouble::Absent, None)),
     ("dying_clients/flapping", |seed| dying_clients(seed, Trouble::Flapping, None)),
     ("dying_clients/leader_lost", |seed| dying_clients(seed, Trouble::LeaderLost, None)),
