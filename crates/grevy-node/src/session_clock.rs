@@ -9,6 +9,7 @@
 //! mean nothing; it reports the sessions that it heard to the leader.
 
 mod deadlines;
+mod sparing;
 
 use crate::clients::Clients;
 use crate::connection::ClientId;
@@ -20,6 +21,7 @@ use core::time::Duration;
 use deadlines::Deadlines;
 use grevy_proto::{ServerId, SessionId};
 use grevy_zab::LinkId;
+use sparing::Sparing;
 
 /// Tells when a connection has last heard its client.
 pub(crate) type Hearing<'a> = &'a dyn Fn(ClientId) -> Option<Time>;
@@ -100,7 +102,7 @@ impl Session {
     /// Moves the deadline on for a sign of life.
     fn renew(&mut self, id: SessionId, deadline: Time, deadlines: &mut Deadlines) {
         if deadline > self.deadline {
-            (self.is_excused, self.is_restarted, self.spared_ms) = (false, false, 0);
+            (self.is_excused, self.is_restarted) = (false, false);
         }
         self.put_off(id, deadline, deadlines);
     }
@@ -122,8 +124,7 @@ pub struct SessionClock {
     deadlines: Deadlines,
     /// Due sessions that have left the `deadlines` to let others pass, each with its deadline. Some may be heard or closed by now.
     aside: VecDeque<(Time, SessionId)>,
-    /// The time until which due sessions wait for [unread handshakes](crate::unread_handshakes).
-    handshakes_until: Time,
+    pub(crate) sparing: Sparing,
 }
 
 impl SessionClock {
@@ -134,7 +135,7 @@ impl SessionClock {
             sessions: BTreeMap::new(),
             deadlines: Deadlines::default(),
             aside: VecDeque::new(),
-            handshakes_until: Time(0),
+            sparing: Sparing::default(),
         }
     }
 
@@ -242,6 +243,7 @@ impl SessionClock {
         } else {
             (entry.timeout_ms, entry.reporter) = (millis(timeout), Some(link));
         }
+        self.sparing.hear(entry, heard, deadline);
         entry.renew(session, deadline, &mut self.deadlines);
     }
 
@@ -350,6 +352,7 @@ impl SessionClock {
     pub fn heard(&mut self, session: SessionId, heard: Time) {
         if let Some(entry) = self.sessions.get_mut(&session) {
             let deadline = next_tick(heard + entry.timeout(), self.tick);
+            self.sparing.hear(entry, heard, deadline);
             entry.renew(session, deadline, &mut self.deadlines);
         }
     }
@@ -514,7 +517,10 @@ impl SessionClock {
             self.heard(session, heard);
         }
         self.await_report(session, now, reports);
-        self.spare_for_handshakes(session, now);
+        if let Some(entry) = self.sessions.get_mut(&session) {
+            let deadline = self.sparing.spare(entry, now);
+            entry.put_off(session, deadline, &mut self.deadlines);
+        }
         self.is_due(session, now)
     }
 
@@ -542,23 +548,6 @@ impl SessionClock {
         if entry.other_reporter.is_some() || entry.reporter.as_ref().is_some_and(is_awaited) {
             self.put_off(session, now + self.tick / 2);
         }
-    }
-
-    /// Lets sessions that become due before `until` wait for [unread handshakes](crate::unread_handshakes).
-    pub(crate) fn await_handshakes(&mut self, until: Time) {
-        self.handshakes_until = until;
-    }
-
-    /// Puts off the end of a due session while handshakes wait, by one timeout in all.
-    fn spare_for_handshakes(&mut self, session: SessionId, now: Time) {
-        let waits = |entry: &&mut Session| entry.deadline <= now && now < self.handshakes_until;
-        let Some(entry) = self.sessions.get_mut(&session).filter(waits) else {
-            return;
-        };
-        let left = entry.timeout_ms.saturating_sub(entry.spared_ms);
-        let more = (self.handshakes_until - entry.deadline).min(Duration::from_millis(left.into()));
-        entry.spared_ms += millis(more);
-        entry.put_off(session, entry.deadline + more, &mut self.deadlines);
     }
 
     /// Gives all sessions time to be heard after a `pause` in which this server could hear nobody. Each gets at least a

@@ -1,7 +1,7 @@
 //! Clients that come back, and whose handshakes a server has not read yet.
 //!
 //! The server cannot tell which sessions these clients want. A worker may get no processor, or thousands of TLS handshakes may
-//! wait. All sessions that are due therefore wait, too, for one more timeout at most.
+//! wait. All sessions that are due therefore wait, too, for a limited time.
 
 use crate::node::Node;
 use crate::reports::RETRY;
@@ -17,10 +17,10 @@ impl Node {
     /// Notes that a handshake has waited unread for [`LONG_WAIT`]. A learner tells its leader with the next report.
     pub fn handshakes_wait(&mut self, now: Now) {
         let until = self.end_of_wait(now.time);
-        self.local.clock.await_handshakes(until);
-        self.read_only.clock.await_handshakes(until);
+        self.local.clock.sparing.last_until(until);
+        self.read_only.clock.sparing.last_until(until);
         if self.peer.leads() {
-            self.clock.await_handshakes(until);
+            self.clock.sparing.last_until(until);
         } else if self.peer.leader_link().is_some() {
             let sign = Sign::new(UNREAD, self.config.tick, now.time);
             self.also_heard.push(sign);
@@ -29,7 +29,7 @@ impl Node {
 
     /// Notes a learner's report that handshakes wait there.
     pub(crate) fn handshakes_wait_at_learner(&mut self, now: Time) {
-        self.clock.await_handshakes(self.end_of_wait(now));
+        self.clock.sparing.last_until(self.end_of_wait(now));
     }
 
     /// Leaves time for the shell's next look, for a late report, and for a client that has given up and tries again.

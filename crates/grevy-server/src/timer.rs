@@ -94,7 +94,7 @@ pub(crate) async fn watch_handshakes(driver: Arc<Driver>) {
         if is_remarkable && !std::mem::replace(&mut is_told, true) {
             warn!(
                 "new connections have waited {} ms for this server to read their handshakes. Silent sessions \
-                 may end up to one timeout later meanwhile. Check the load of this machine, and how many clients connect",
+                 may end late meanwhile. Check the load of this machine, and how many clients connect",
                 waited.as_millis()
             );
         }

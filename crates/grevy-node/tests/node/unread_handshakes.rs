@@ -52,7 +52,7 @@ fn a_session_outlasts_its_timeout_in_each_silence_while_handshakes_wait() {
 }
 
 #[test]
-fn handshakes_that_wait_for_ever_double_the_timeout_at_most() {
+fn a_flood_that_brings_no_session_back_doubles_the_timeout_at_most() {
     for case in CASES {
         let (mut cluster, _, at) = started_for(case);
         let session = visit(&mut cluster, at, SessionId::NONE).unwrap();
@@ -82,5 +82,20 @@ fn a_session_outlasts_the_pause_between_two_attempts_of_its_client() {
         leave_unread(&mut cluster, at, TIMEOUT + 2 * TICK);
         cluster.run_for(RETRY);
         assert_eq!(visit(&mut cluster, at, session), Some(session), "{case}");
+    }
+}
+
+#[test]
+fn sessions_wait_for_two_minutes_at_most_while_others_keep_coming_back() {
+    for case in CASES {
+        let (mut cluster, _, at) = started_for(case);
+        let sessions = [(); 26].map(|()| visit(&mut cluster, at, SessionId::NONE));
+        leave_unread(&mut cluster, at, TIMEOUT);
+        for (number, session) in sessions.into_iter().flatten().enumerate() {
+            leave_unread(&mut cluster, at, TIMEOUT / 2);
+            let lasts = visit(&mut cluster, at, session).is_some();
+            // The 24th is at the limit.
+            assert!(number == 23 || lasts == (number < 23), "{case} {number}");
+        }
     }
 }
