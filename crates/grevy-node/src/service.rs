@@ -11,6 +11,7 @@ use crate::reports::PlainLeader;
 use crate::time::{Now, Time};
 use crate::turns::Turns;
 use core::sync::atomic::Ordering;
+use grevy_proto::quorum::UNREAD;
 use grevy_proto::{ErrorCode, OpCode, Zxid};
 use grevy_tree::Tree;
 use grevy_zab::Part;
@@ -67,6 +68,7 @@ impl Node {
         self.pace = Pace::default();
         self.link_delay = LinkDelay::default();
         self.reported_unasked.clear();
+        self.also_heard.retain(|sign| sign.session != UNREAD);
         self.snapshot_for_learners = ForLearners::No;
         self.syncs = 0;
         for queued in &mut self.queue {

@@ -386,7 +386,10 @@ impl SessionClock {
         let tick = self.tick;
         for (id, entry) in &mut self.sessions {
             let timeout = entry.timeout();
-            if entry.may_be_at(link) && entry.deadline + tick >= last + timeout * 2 / 3 {
+            let earned = entry
+                .deadline
+                .before(Duration::from_millis(entry.spared_ms.into()));
+            if entry.may_be_at(link) && earned + tick >= last + timeout * 2 / 3 {
                 let deadline = next_tick(last + tick / 2 + timeout, tick);
                 entry.put_off(*id, deadline, &mut self.deadlines);
             }

@@ -304,3 +304,21 @@ fn a_session_that_two_learners_report_gets_more_time_if_either_is_lost() {
         assert_eq!(clock.next_deadline(), Some(ms(2200)));
     }
 }
+
+#[test]
+fn time_for_unread_handshakes_is_no_sign_of_a_ping_that_a_lost_learner_has_answered() {
+    let at = |seconds| Time(0) + Duration::from_secs(seconds);
+    let (session, link, timeout) = (SessionId(1), LinkId(1), Duration::from_secs(6));
+    let mut clock = SessionClock::new(Duration::from_secs(2));
+    clock.open(session, timeout, at(0));
+    clock.touch(session, timeout, link, at(0));
+    clock.sparing.last_until(at(20));
+    let clients = core::cell::RefCell::new(BTreeMap::new());
+    assert!(
+        clock
+            .unheard(at(8), 1, &clients, &BTreeMap::new())
+            .is_empty()
+    );
+    clock.allow_for_lost_report(link, at(11));
+    assert_eq!(clock.next_deadline(), Some(at(14)));
+}

@@ -99,3 +99,20 @@ fn sessions_wait_for_two_minutes_at_most_while_others_keep_coming_back() {
         }
     }
 }
+
+#[test]
+fn a_wait_that_was_not_reported_to_the_last_leader_delays_no_session_at_the_next() {
+    let (mut cluster, [leader, one, other], _) = started_for("leader");
+    let client = cluster.ask_with_timeout(leader, SessionId::NONE, false, 1500);
+    cluster.finish_all();
+    let session = cluster.session(leader, client).unwrap();
+    for at in [one, other] {
+        cluster.call(at, |node, now, _, _| node.handshakes_wait(now));
+    }
+    cluster.kill(leader);
+    cluster.run_until("a leader", TIMEOUT, |it| {
+        it.leader().is_some_and(|at| it.serves(at))
+    });
+    cluster.run_for(4 * TICK);
+    assert!(!cluster.knows_session(one, session));
+}

@@ -1,7 +1,7 @@
 //! Tests sessions while handshakes wait unread.
 
 use crate::client::{Client, connect_frame, resume_frame};
-use crate::test_server::{SHORT_TICKS, TestServer};
+use crate::test_server::{PATIENCE, SHORT_TICKS, TestServer};
 use grevy_proto::{ErrorCode, SessionId};
 use std::io::Write as _;
 use std::net::TcpStream;
@@ -74,17 +74,27 @@ fn a_session_lasts_while_its_handshake_waits_in_the_socket() {
 }
 
 #[test]
-fn connections_that_send_nothing_or_only_a_part_keep_no_session() {
+fn connections_to_which_the_server_owes_nothing_keep_no_session() {
     let server = start("unread-silent");
     let connect = || TcpStream::connect(server.address).expect("the port is open");
+    let _idle = Client::connect_for(server.address, 15 * TIMEOUT);
     let [_silent, mut slow] = [connect(), connect()];
     slow.write_all(&connect_frame(TIMEOUT)[..9])
         .expect("the socket takes it");
     left_session(&server);
-    let since = Instant::now();
-    server.wait_until(
-        || server.parts.tree.read().get("/e").is_none(),
-        "the session ends",
-    );
-    assert!(since.elapsed() < TIMEOUT * 7 / 4, "{:?}", since.elapsed());
+    let (since, mut last_look, mut stood_still) = (Instant::now(), Instant::now(), false);
+    while server.parts.tree.read().get("/e").is_some() {
+        // A standstill of the machine rightly gives the session more time.
+        assert!(
+            since.elapsed()
+                < if stood_still {
+                    PATIENCE
+                } else {
+                    TIMEOUT * 7 / 4
+                }
+        );
+        std::thread::sleep(Duration::from_millis(10));
+        stood_still |= last_look.elapsed() > TIMEOUT / 8;
+        last_look = Instant::now();
+    }
 }

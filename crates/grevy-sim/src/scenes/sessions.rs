@@ -49,7 +49,7 @@ pub fn deaf_servers(seed: u64, deafness: Deafness, bug: Option<Bug>) -> Outcome 
             (Deafness::UnreadHandshakes, _) => (3, 1),
             _ => (3, 0),
         };
-        ensemble.masters = deafness == Deafness::UnreadHandshakes && seed % 3 == 0;
+        ensemble.masters = deafness == Deafness::UnreadHandshakes && seed.is_multiple_of(3);
         ensemble.sync_ticks = match deafness {
             Deafness::NarrowLinks => 40,
             _ => 20,
