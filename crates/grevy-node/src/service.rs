@@ -111,6 +111,7 @@ impl Node {
         let upgrading = self.upgrading(tree);
         let open = timeouts(tree).chain(upgrading);
         let gone = self.clock.restart(open, now.time);
+        self.adopt_upgrades(now.time);
         if self.peer.leads() && self.has_missed_leader() {
             self.clock
                 .put_off_all(now.time + self.wait_for_lost_learner());

@@ -244,6 +244,7 @@ impl Node {
             return;
         };
         self.take_resuming(session, at);
+        self.end_doubt(session);
         if !self.revalidations.is_here(session) {
             // The session has gone on to an observer behind this server.
             clients.with(ask.client, |c| c.close(CloseReason::SessionMoved(session)));

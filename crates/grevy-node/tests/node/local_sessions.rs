@@ -10,6 +10,7 @@ use std::time::Duration;
 
 const SECONDS: Duration = Duration::from_secs(30);
 const EPHEMERAL: i32 = 1;
+const OBSERVER: usize = 3;
 
 fn started(seed: u64, upgrade: bool) -> Cluster {
     start(Cluster::new(3, 1, seed), upgrade)
@@ -374,6 +375,54 @@ fn a_session_that_became_global_and_was_closed_stays_ended_in_a_replaced_tree() 
         assert_eq!(cluster.closing(at, again), refused, "seed {seed}");
     }
     assert!(unapplied > 0);
+}
+
+/// Has the observer take an upgrade for lost, and cuts the observer off before the leader commits the upgrade.
+fn upgraded_behind_the_observer() -> (Cluster, SessionId) {
+    let mut cluster = started_with_snapshots(1);
+    let leader = cluster.leader().unwrap();
+    let (client, session) = connect(&mut cluster, OBSERVER);
+    let logged = cluster.logged(leader);
+    cluster.stuck.extend([(leader + 1) % 3, (leader + 2) % 3]);
+    create_ephemeral(&mut cluster, OBSERVER, client, "/e");
+    cluster.run_until("the proposal", SECONDS, |c| c.logged(leader) == logged + 2);
+    cluster.isolate(OBSERVER, true);
+    cluster.run_until("the pause", SECONDS, |c| !c.serves(OBSERVER));
+    cluster.isolate(OBSERVER, false);
+    cluster.run_until("its return", SECONDS, |c| c.serves(OBSERVER));
+    assert!(!cluster.knows_session(leader, session));
+    cluster.isolate(OBSERVER, true);
+    cluster.stuck.clear();
+    cluster.run_until("the upgrade", SECONDS, |c| c.knows_session(leader, session));
+    (cluster, session)
+}
+
+#[test]
+fn an_upgrade_that_seemed_lost_and_comes_in_a_snapshot_makes_the_session_global() {
+    let (mut cluster, session) = upgraded_behind_the_observer();
+    cluster.isolate(OBSERVER, false);
+    cluster.all_serve(SECONDS);
+    let client = cluster.resume(OBSERVER, session);
+    cluster.finish_all();
+    for _ in 0..10 {
+        cluster.request(OBSERVER, client, OpCode::Ping, &[]);
+        cluster.run_for(Duration::from_secs(3));
+    }
+    assert_eq!(cluster.closing(OBSERVER, client), None);
+    assert!(cluster.exists(OBSERVER, "/e"));
+}
+
+#[test]
+fn a_session_whose_upgrade_seemed_lost_and_that_expired_stays_ended_after_a_snapshot() {
+    let (mut cluster, session) = upgraded_behind_the_observer();
+    let leader = cluster.leader().unwrap();
+    cluster.run_until("its end", SECONDS, |c| !c.knows_session(leader, session));
+    cluster.isolate(OBSERVER, false);
+    cluster.all_serve(SECONDS);
+    let again = cluster.resume(OBSERVER, session);
+    cluster.run_for(Duration::from_millis(100));
+    let refused = Some(CloseReason::SessionRefused(session));
+    assert_eq!(cluster.closing(OBSERVER, again), refused);
 }
 
 #[test]
