@@ -208,6 +208,22 @@ impl Client {
                 let watched = self.watch_from_the_past();
                 self.send(ctx, Operation::SetWatches(watched));
             }
+            if ctx.options.restless > 0 && self.random.one_in(ctx.options.restless) {
+                self.move_on(ctx);
+            }
+        }
+    }
+
+    /// Leaves the connection or the session, while the last requests are still under way.
+    fn move_on(&mut self, ctx: &mut Context) {
+        ctx.counts.did("restless moves");
+        if self.random.one_in(3) {
+            return self.send(ctx, Operation::CloseSession);
+        }
+        let silently = self.random.one_in(4);
+        self.drop_link(ctx, silently);
+        if self.random.one_in(3) {
+            self.start_anew(ctx);
         }
     }
 

@@ -70,6 +70,8 @@ pub struct Options {
     pub speaks_keeper: bool,
     /// Longest time for each step of a draft, in µs; 0 for no drafts.
     pub draft_time: u64,
+    /// Mean number of bursts after which a client moves, closes its session, or is replaced; 0 for patient clients.
+    pub restless: u64,
     /// The planted bug that the checkers must find.
     pub bug: Option<Bug>,
     /// Whether to print the trace.
@@ -248,6 +250,7 @@ impl Options {
             tells_missed_events: Random::new(seed ^ 0x3155ed).one_in(3),
             speaks_keeper: false,
             draft_time: 0,
+            restless: 0,
             bug: None,
             print: false,
         }

@@ -18,6 +18,7 @@ mod passing;
 mod pauses;
 mod reigns;
 mod removal;
+mod restless;
 mod restore;
 mod restored;
 mod room;
@@ -52,6 +53,7 @@ pub use removal::{
     WithoutVote, change_half_heard, change_interrupted, leader_removed, promoted_behind_follower,
     vote_given_back,
 };
+pub use restless::{Unrest, restless_clients};
 pub use restore::{Failing, restored_amid_faults, restored_while_running};
 pub use restored::{RestoredFrom, all_restored, backup_and_down, restored_and_down};
 pub use room::full_together;

@@ -2,17 +2,18 @@
 
 use grevy_sim::scenes::{
     Absence, Deafness, Failing, Loss, Order, Outage, Ports, RestoredFrom, Sessions, Spoiled,
-    Trouble, WithoutVote, all_restored, backup_and_down, bare_quorum, change_broken_off,
+    Trouble, Unrest, WithoutVote, all_restored, backup_and_down, bare_quorum, change_broken_off,
     change_half_heard, change_interrupted, changing_masters, counter_runs_out, deaf_servers,
     doubtful_voter, dying_clients, emptied_after_growth, emptied_and_down,
     emptied_beside_strange_data, frozen_before_newleader, full_together, heir_that_stands_still,
     held_lock, interrupted_elections, java_learners, lagging, lagging_and_damaged, leader_cut_off,
     leader_removed, lost_for_good, lost_server_returns, member_ran_alone, one_becomes_three,
-    partial_partition, passing_data, promoted_behind_follower, restored_amid_faults,
-    restored_and_down, restored_heir, restored_while_running, rolling_restart, short_reigns,
-    short_reigns_in_turmoil, stranded_clients, stranded_clients_with, turmoil, two_emptied,
-    two_voters_changed_at_once, unknown_epoch, unknown_epoch_after_restart, unreachable_heir,
-    vote_given_back, voters_changed_by_files, with_other_data, wrong_data,
+    partial_partition, passing_data, promoted_behind_follower, restless_clients,
+    restored_amid_faults, restored_and_down, restored_heir, restored_while_running,
+    rolling_restart, short_reigns, short_reigns_in_turmoil, stranded_clients,
+    stranded_clients_with, turmoil, two_emptied, two_voters_changed_at_once, unknown_epoch,
+    unknown_epoch_after_restart, unreachable_heir, vote_given_back, voters_changed_by_files,
+    with_other_data, wrong_data,
 };
 use grevy_sim::{Bug, Outcome};
 use std::time::Duration;
@@ -593,6 +594,20 @@ fn a_leader_that_accepts_writes_from_old_routes_is_found() {
         outcome.violations.iter().any(|v| v.property == "P1")
     });
     assert!(found);
+}
+
+#[test]
+fn sessions_of_restless_clients_begin_move_and_end_rightly() {
+    let (mut moves, mut upgrades) = (0, 0);
+    for unrest in Unrest::ALL {
+        for seed in 1..=SEEDS {
+            let outcome = restless_clients(seed, unrest);
+            assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+            moves += outcome.counts.of("restless moves");
+            upgrades += outcome.counts.of("sessions upgraded");
+        }
+    }
+    assert!(moves > 100 && upgrades > 20, "{moves} {upgrades}");
 }
 
 #[test]

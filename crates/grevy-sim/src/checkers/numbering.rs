@@ -104,7 +104,10 @@ fn attribute(history: &History, entries: &mut [LoggedTxn]) {
         let free = candidates.into_iter().flatten().filter(|a| !a.is_taken);
         // If several are equally likely, take the newest connection: the session is probably there.
         let chosen = free.max_by_key(|asked| Likelihood {
-            is_named: asked.reply.is_some_and(|reply| names(reply, entry)),
+            // A local session ends without a transaction, and its reply has the zxid of the last one.
+            is_named: asked.reply.is_some_and(|reply| names(reply, entry))
+                && (*asked.operation != Operation::CloseSession
+                    || fits(asked.operation, &entry.change)),
             // A request that is refused as moved ends its connection without a reply.
             fits: fits(asked.operation, &entry.change)
                 && !(p09::is_moved(&entry.change) && asked.reply.is_some()),

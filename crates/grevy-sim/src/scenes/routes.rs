@@ -2,6 +2,7 @@
 
 use super::options;
 use crate::net::{End, LinkId};
+use crate::options::Options;
 use crate::partition::{self, Block};
 use crate::planted::Bug;
 use crate::run::{Outcome, play};
@@ -36,6 +37,10 @@ pub(super) struct Hop {
 
 /// Runs the scene with three voters and two observers. With every third seed, the leader takes all learners for Java servers.
 pub fn changing_masters(seed: u64, sessions: Sessions, bug: Option<Bug>) -> Outcome {
+    run(draw(seed, sessions, bug))
+}
+
+pub(super) fn draw(seed: u64, sessions: Sessions, bug: Option<Bug>) -> Options {
     let mut options = options(seed, bug);
     (options.clients, options.requests, options.timeout_ticks) = (6, 4800, 20);
     if let Some(ensemble) = &mut options.ensemble {
@@ -43,6 +48,11 @@ pub fn changing_masters(seed: u64, sessions: Sessions, bug: Option<Bug>) -> Outc
         ensemble.local_sessions = sessions != Sessions::Global;
         ensemble.upgrades = sessions == Sessions::Upgraded;
     }
+    options
+}
+
+pub(super) fn run(options: Options) -> Outcome {
+    let seed = options.seed;
     play(options, |world| {
         for server in &mut world.servers {
             server.has_java_learners = seed.is_multiple_of(3);

@@ -77,20 +77,21 @@ impl Blow {
 
 /// Runs the scene. `print`: whether to print the trace.
 pub fn turmoil(seed: u64, bug: Option<Bug>, print: bool) -> Outcome {
-    run(seed, bug, print, false)
-}
-
-/// Like [`turmoil`], and most blows follow a [short reign](reign) of another bare quorum.
-pub fn short_reigns_in_turmoil(seed: u64) -> Outcome {
-    run(seed, None, false, true)
-}
-
-fn run(seed: u64, bug: Option<Bug>, print: bool, has_reigns: bool) -> Outcome {
-    let mut options = Options {
+    let options = Options {
         bug,
         print,
         ..draw(seed)
     };
+    run(options, false)
+}
+
+/// Like [`turmoil`], and most blows follow a [short reign](reign) of another bare quorum.
+pub fn short_reigns_in_turmoil(seed: u64) -> Outcome {
+    run(draw(seed), true)
+}
+
+pub(super) fn run(mut options: Options, has_reigns: bool) -> Outcome {
+    let seed = options.seed;
     if let Some(it) = &mut options.ensemble {
         it.changes |= has_reigns && it.reconfig && !it.grouped && seed.is_multiple_of(2);
     }
@@ -177,7 +178,7 @@ pub(super) fn shake(world: &mut World) {
 }
 
 /// Draws an ensemble with few requests, so that a run is cheap.
-fn draw(seed: u64) -> Options {
+pub(super) fn draw(seed: u64) -> Options {
     let mut random = Random::new(seed ^ 0x7043_011e);
     let mut options = Options {
         clients: *random.pick(&[2, 2, 5]),
