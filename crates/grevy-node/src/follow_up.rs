@@ -1,7 +1,7 @@
 //! Passes on the tasks of the ensemble protocol, and does the node's part of them: the queue holds
 //! exactly the transactions that are logged and not applied.
 
-use crate::node::{ForLearners, Node, Queued};
+use crate::node::{ForLearners, Node, Queued, written};
 use crate::output::Output;
 use crate::time::Now;
 use crate::writes::configuration;
@@ -11,6 +11,7 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use grevy_proto::txn::{self, TxnEntry, TxnHeader};
 use grevy_proto::{Decode, ErrorCode, OpCode, Zxid, restore};
+use grevy_tree::Tree;
 use grevy_zab::{LogEntry, Output as PeerOutput, Written};
 
 impl Node {
@@ -40,7 +41,10 @@ impl Node {
                     self.reload(now);
                     continue;
                 }
-                PeerOutput::InstallSnapshot { zxid, kept } => self.start_over(now, *zxid, kept),
+                PeerOutput::InstallSnapshot { zxid, kept } => {
+                    self.forget_upgrades_within(*zxid);
+                    self.start_over(now, *zxid, kept);
+                }
                 PeerOutput::TakeSnapshot => {
                     self.snapshot_for_learners = ForLearners::Wanted;
                     continue;
@@ -148,10 +152,20 @@ impl Node {
 
     /// Marks the history as not blank any more, if the transaction is a client's write.
     pub(crate) fn note_written(&mut self, header: &TxnHeader) {
-        let no_writes = [OpCode::CreateSession, OpCode::CloseSession, OpCode::Error];
-        if !no_writes.map(OpCode::wire).contains(&header.op) {
+        if is_write(header) {
             self.peer.set_written(Written::Data);
         }
+    }
+
+    /// Judges the history anew, by a new tree and the transactions that wait behind it.
+    pub(crate) fn note_written_since(&mut self, tree: &Tree) {
+        let mut queue = self.queue.iter();
+        let has_write =
+            queue.any(|it| matches!(it, Queued::Txn { header, .. } if is_write(header)));
+        self.peer.set_written(match has_write {
+            true => Written::Data,
+            false => written(tree),
+        });
     }
 
     /// Reports the present configurations, unless they were reported already.
@@ -195,4 +209,9 @@ impl Node {
             })
             .collect();
     }
+}
+
+fn is_write(header: &TxnHeader) -> bool {
+    let no_writes = [OpCode::CreateSession, OpCode::CloseSession, OpCode::Error];
+    !no_writes.map(OpCode::wire).contains(&header.op)
 }

@@ -15,7 +15,7 @@ use crate::output::{Output, Service};
 use crate::request::{Asker, Request};
 use crate::session_clock::SessionClock;
 use crate::time::{Now, Time};
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
 use grevy_proto::{ErrorCode, OpCode, SessionId};
@@ -48,10 +48,10 @@ pub(crate) struct LocalSessions {
     opened: u32,
     /// Sessions whose clients have asked for their end, while earlier requests are unanswered.
     pub closing: BTreeSet<SessionId>,
-    /// Sessions whose createSession is on its way, and since when.
-    upgrading: BTreeMap<SessionId, Time>,
-    /// Sessions that are local again, although their createSession may still take effect, and when that was sent.
-    doubted: BTreeMap<SessionId, Time>,
+    /// Sessions whose createSession is on its way.
+    upgrading: BTreeSet<SessionId>,
+    /// Sessions that are local again, although their createSession may still take effect.
+    doubted: BTreeSet<SessionId>,
     /// Clients that ask for a session, or resume one, while there is no leader.
     waiting: Vec<Connect>,
     /// Global sessions that ended lately, so that none is taken for another server's local one.
@@ -66,8 +66,8 @@ impl LocalSessions {
             unserved_since: Time(0),
             opened: 0,
             closing: BTreeSet::new(),
-            upgrading: BTreeMap::new(),
-            doubted: BTreeMap::new(),
+            upgrading: BTreeSet::new(),
+            doubted: BTreeSet::new(),
             waiting: Vec::new(),
             ended: BTreeSet::new(),
             ended_order: VecDeque::new(),
@@ -97,6 +97,11 @@ impl Node {
     /// Whether sessions begin as local ones.
     pub fn has_local_sessions(&self) -> bool {
         self.config.local_sessions && self.peer.is_member()
+    }
+
+    /// Whether the session is a local one that the leader cannot know.
+    pub(crate) fn is_surely_local(&self, session: SessionId) -> bool {
+        self.local.clock.knows(session) && !self.local.doubted.contains(&session)
     }
 
     /// The connection that serves the session, local or global.
@@ -186,7 +191,8 @@ impl Node {
         }
         if !self.peer.leads() {
             // A master must learn where the session is, and so must a leader that got its upgrade on another route.
-            return self.resume_later(now.time, ask, !self.peer.has_observer_masters());
+            let is_open = self.is_surely_local(ask.session) && !self.peer.has_observer_masters();
+            return self.resume_later(now.time, ask, is_open);
         }
         self.end_doubt(ask.session);
         let attached = self

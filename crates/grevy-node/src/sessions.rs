@@ -114,7 +114,7 @@ impl Node {
             return;
         }
         self.clock.heard(ask.session, now.time);
-        if !self.peer.leads() && !self.local.clock.knows(ask.session) {
+        if !self.peer.leads() && !self.is_surely_local(ask.session) {
             self.also_heard
                 .push(Sign::new(ask.session, ask.timeout, now.time));
         }
@@ -308,7 +308,10 @@ impl Node {
             clients.with(previous, |c| c.close(CloseReason::SessionMoved(session)));
         }
         let valid = moved.is_some() || self.java_requests.opens(link, session);
-        self.peer.send(link, Packet::Revalidated { session, valid });
+        // This leader may have dropped the session's upgrade. The learner asks the successor again.
+        if !self.peer.hands_over() {
+            self.peer.send(link, Packet::Revalidated { session, valid });
+        }
     }
 
     /// Returns a new session id: the server's number and a counter. The counter begins at random,

@@ -1,6 +1,6 @@
 //! Reports of the storage: which of the node's tasks are done, or have failed.
 
-use crate::node::{Node, written};
+use crate::node::Node;
 use crate::time::Now;
 use alloc::vec::Vec;
 use grevy_proto::{Epoch, Zxid};
@@ -77,8 +77,7 @@ impl Node {
     pub fn snapshot_installed(&mut self, now: Now, tree: &Tree) {
         if self.failure.is_none() {
             self.applied = tree.last_zxid();
-            self.forget_old_upgrades(now.time);
-            self.peer.set_written(written(tree));
+            self.note_written_since(tree);
             self.note_source_of_state();
             self.peer.snapshot_installed(now.time);
             self.follow_up(now);

@@ -30,7 +30,7 @@ impl Node {
         let all = self.resuming.values().flatten();
         let asks = all.filter(|it| it.waits_long(now)).map(|it| it.ask);
         let signs = asks
-            .filter(|ask| !self.local.clock.knows(ask.session))
+            .filter(|ask| !self.is_surely_local(ask.session))
             .filter(|ask| !clients.drops_stale(ask.client))
             .map(|ask| Sign::new(ask.session, ask.timeout, now))
             .collect();

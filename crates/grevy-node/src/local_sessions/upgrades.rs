@@ -16,7 +16,7 @@ use core::time::Duration;
 use grevy_proto::dialect::{Part, decode_parts};
 use grevy_proto::multi::{MultiOp, decode_multi};
 use grevy_proto::request::{Create, CreateMode};
-use grevy_proto::{Decode, ErrorCode, OpCode, Reader, SessionId};
+use grevy_proto::{Decode, ErrorCode, OpCode, Reader, SessionId, Zxid};
 use grevy_tree::Tree;
 
 impl Node {
@@ -41,7 +41,7 @@ impl Node {
         }
         let opening = Request::open_session(session, self.local.clock.timeout(session));
         self.make_global(session, now.time);
-        self.local.upgrading.insert(session, now.time);
+        self.local.upgrading.insert(session);
         match self.decides_writes() {
             true => self.decide(now, tree, Asker::Node, &opening),
             false => self.send_or_hold(tree, Waiting::new(client, opening, Kind::Write)),
@@ -60,7 +60,7 @@ impl Node {
     /// Handles the end of a global session.
     pub(crate) fn global_ended(&mut self, session: SessionId) {
         self.revalidations.forget(session);
-        self.local.upgrading.remove(&session);
+        self.local.forget_upgrade(session);
         if self.has_local_sessions() {
             self.local.note_end(session);
         }
@@ -79,7 +79,7 @@ impl Node {
 
     /// Sessions that are about to become global, with their timeouts.
     pub(crate) fn upgrading(&self, tree: &Tree) -> Vec<(SessionId, Duration)> {
-        let sessions = self.local.upgrading.keys();
+        let sessions = self.local.upgrading.iter();
         sessions
             .filter(|session| !tree.sessions().contains(**session))
             .map(|session| (*session, self.clock.timeout(*session)))
@@ -97,7 +97,7 @@ impl Node {
             self.make_global(session, now);
         }
         let LocalSessions { clock, doubted, .. } = &mut self.local;
-        doubted.retain(|session, _| clock.knows(*session));
+        doubted.retain(|session| clock.knows(*session));
     }
 
     /// Makes sessions local again whose createSession is not in the history, and will not be sent again.
@@ -106,16 +106,16 @@ impl Node {
             return;
         }
         let proposed = Proposed::of(&self.queue);
-        for (session, since) in core::mem::take(&mut self.local.upgrading) {
+        for session in core::mem::take(&mut self.local.upgrading) {
             if tree.sessions().contains(session) {
                 continue;
             }
             if self.forwarding.opens(session) || proposed.opens(session) {
-                self.local.upgrading.insert(session, since);
+                self.local.upgrading.insert(session);
                 continue;
             }
             self.make_local(session, now.time);
-            self.local.doubted.insert(session, since);
+            self.local.doubted.insert(session);
         }
     }
 
@@ -126,7 +126,7 @@ impl Node {
 
     /// Makes a session local again whose createSession will never be sent. Its client was last heard at `heard`.
     pub(crate) fn cancel_upgrade(&mut self, session: SessionId, heard: Time) {
-        if self.local.upgrading.remove(&session).is_some() {
+        if self.local.upgrading.remove(&session) {
             self.make_local(session, heard);
         }
     }
@@ -147,27 +147,33 @@ impl Node {
             if let Queued::Txn { header, .. } = queued
                 && header.op == OpCode::CloseSession.wire()
             {
-                self.local.upgrading.remove(&header.session);
-                if self.local.doubted.remove(&header.session).is_some() {
-                    self.local.clock.remove(header.session);
-                }
+                self.local.forget_upgrade(header.session);
             }
         }
     }
 
-    /// Leaves it to the leader's history whether sessions exist whose upgrade began longer ago than their timeout.
-    /// A snapshot without such a session does not tell whether it was never opened, or has expired (P18).
-    pub(crate) fn forget_old_upgrades(&mut self, now: Time) {
-        let upgrading = &mut self.local.upgrading;
-        upgrading.retain(|session, since| now - *since < self.clock.timeout(*session));
-        let LocalSessions { clock, doubted, .. } = &mut self.local;
-        doubted.retain(|session, since| {
-            let is_old = now - *since >= clock.timeout(*session);
-            if is_old {
-                clock.remove(*session);
-            }
-            !is_old
-        });
+    /// Leaves it to the leader's history whether sessions exist whose upgrades were sent, if a `snapshot` skips transactions.
+    /// A snapshot without such a session does not tell whether the session was never opened, or has ended (P18).
+    pub(crate) fn forget_upgrades_within(&mut self, snapshot: Zxid) {
+        let is_last =
+            |it: &Queued| matches!(it, Queued::Txn { header, .. } if header.zxid == snapshot);
+        if snapshot <= self.applied || self.queue.iter().any(is_last) {
+            return;
+        }
+        self.local.upgrading.clear();
+        for session in core::mem::take(&mut self.local.doubted) {
+            self.local.clock.remove(session);
+        }
+    }
+}
+
+impl LocalSessions {
+    /// Keeps a session that has ended as a global one from going on as a local one.
+    fn forget_upgrade(&mut self, session: SessionId) {
+        self.upgrading.remove(&session);
+        if self.doubted.remove(&session) {
+            self.clock.remove(session);
+        }
     }
 }
 

@@ -425,3 +425,25 @@ fn learners_count_a_commit_for_each_transaction_of_a_run() {
     cluster.finish_all();
     assert_eq!(counts(&cluster), before.map(|count| count + 10));
 }
+
+/// A server without data makes way for a leader with another history (P32).
+#[test]
+fn a_first_write_behind_the_snapshot_counts_as_data() {
+    let mut cluster = Cluster::new(3, 0, 1);
+    (cluster.always_snapshot, cluster.sync_limit) = (true, 60);
+    cluster.start_all();
+    cluster.all_serve(SECONDS);
+    let leader = cluster.leader().unwrap();
+    let [away, slow] = [1, 2].map(|it| (leader + it) % 3);
+    let client = cluster.connect(leader);
+    cluster.finish_all();
+    cluster.kill(away);
+    cluster.stuck.insert(slow);
+    cluster.create(leader, client, "/a");
+    cluster.start(away);
+    cluster.run_until("the write", SECONDS, |c| c.exists(away, "/a"));
+    assert_eq!(
+        cluster.node(away).peer().written(),
+        grevy_zab::Written::Data
+    );
+}

@@ -44,6 +44,14 @@ fn create_ephemeral(cluster: &mut Cluster, at: usize, client: ClientId, path: &s
     cluster.request(at, client, OpCode::Create, &record)
 }
 
+#[track_caller]
+fn assert_refused(cluster: &mut Cluster, at: usize, session: SessionId) {
+    let again = cluster.resume(at, session);
+    cluster.run_for(Duration::from_millis(100));
+    let refused = Some(CloseReason::SessionRefused(session));
+    assert_eq!(cluster.closing(at, again), refused);
+}
+
 fn multi_with_ephemeral(path: &str) -> Vec<u8> {
     let create = |path: String, flags| {
         let acl = vec![Acl::OPEN];
@@ -344,10 +352,7 @@ fn a_session_that_became_global_and_expired_stays_ended_after_a_snapshot() {
     cluster.run_until("its end", SECONDS, |c| !c.knows_session(leader, session));
     cluster.isolate(observer, false);
     cluster.all_serve(SECONDS);
-    let again = cluster.resume(observer, session);
-    cluster.run_for(Duration::from_millis(100));
-    let refused = Some(CloseReason::SessionRefused(session));
-    assert_eq!(cluster.closing(observer, again), refused);
+    assert_refused(&mut cluster, observer, session);
 }
 
 #[test]
@@ -377,9 +382,11 @@ fn a_session_that_became_global_and_was_closed_stays_ended_in_a_replaced_tree() 
     assert!(unapplied > 0);
 }
 
-/// Has the observer take an upgrade for lost, and cuts the observer off before the leader commits the upgrade.
-fn upgraded_behind_the_observer() -> (Cluster, SessionId) {
-    let mut cluster = started_with_snapshots(1);
+/// Has the observer take an upgrade for lost, which the leader cannot commit while the followers' disks are stuck.
+fn with_doubted_upgrade() -> (Cluster, SessionId) {
+    let mut cluster = Cluster::new(3, 1, 1);
+    (cluster.always_snapshot, cluster.sync_limit) = (true, 60);
+    let mut cluster = start(cluster, true);
     let leader = cluster.leader().unwrap();
     let (client, session) = connect(&mut cluster, OBSERVER);
     let logged = cluster.logged(leader);
@@ -391,6 +398,13 @@ fn upgraded_behind_the_observer() -> (Cluster, SessionId) {
     cluster.isolate(OBSERVER, false);
     cluster.run_until("its return", SECONDS, |c| c.serves(OBSERVER));
     assert!(!cluster.knows_session(leader, session));
+    (cluster, session)
+}
+
+/// Like [`with_doubted_upgrade`], and cuts the observer off before the leader commits the upgrade.
+fn upgraded_behind_the_observer() -> (Cluster, SessionId) {
+    let (mut cluster, session) = with_doubted_upgrade();
+    let leader = cluster.leader().unwrap();
     cluster.isolate(OBSERVER, true);
     cluster.stuck.clear();
     cluster.run_until("the upgrade", SECONDS, |c| c.knows_session(leader, session));
@@ -419,10 +433,50 @@ fn a_session_whose_upgrade_seemed_lost_and_that_expired_stays_ended_after_a_snap
     cluster.run_until("its end", SECONDS, |c| !c.knows_session(leader, session));
     cluster.isolate(OBSERVER, false);
     cluster.all_serve(SECONDS);
-    let again = cluster.resume(OBSERVER, session);
-    cluster.run_for(Duration::from_millis(100));
-    let refused = Some(CloseReason::SessionRefused(session));
-    assert_eq!(cluster.closing(OBSERVER, again), refused);
+    assert_refused(&mut cluster, OBSERVER, session);
+}
+
+#[test]
+fn a_session_that_is_upgraded_and_closed_within_a_snapshot_stays_ended() {
+    let mut cluster = started_with_snapshots(1);
+    let leader = cluster.leader().unwrap();
+    let (client, session) = connect(&mut cluster, OBSERVER);
+    cluster.held_up.insert((leader, OBSERVER));
+    create_ephemeral(&mut cluster, OBSERVER, client, "/e");
+    cluster.request(OBSERVER, client, OpCode::CloseSession, &[]);
+    cluster.finish_all();
+    cluster.isolate(OBSERVER, true);
+    cluster.held_up.clear();
+    cluster.isolate(OBSERVER, false);
+    cluster.all_serve(SECONDS);
+    assert_refused(&mut cluster, OBSERVER, session);
+}
+
+#[test]
+fn a_session_whose_upgrade_seemed_lost_lasts_at_the_leader_while_its_handshake_waits() {
+    let (mut cluster, session) = with_doubted_upgrade();
+    cluster.run_for(Duration::from_secs(8));
+    let client = cluster.resume(OBSERVER, session);
+    cluster.run_for(Duration::from_secs(14));
+    cluster.stuck.clear();
+    cluster.finish_all();
+    assert_eq!(cluster.session(OBSERVER, client), Some(session));
+    assert!(cluster.exists(OBSERVER, "/e"));
+}
+
+#[test]
+fn a_session_whose_upgrade_seemed_lost_leaves_the_leader_when_it_is_resumed() {
+    let (mut cluster, session) = with_doubted_upgrade();
+    let leader = cluster.leader().unwrap();
+    let old = cluster.resume(leader, session);
+    let client = cluster.resume(OBSERVER, session);
+    cluster.stuck.clear();
+    cluster.finish_all();
+    let moved = Some(CloseReason::SessionMoved(session));
+    assert_eq!(cluster.closing(leader, old), moved);
+    let xid = cluster.create(OBSERVER, client, "/a");
+    cluster.finish_all();
+    assert_eq!(cluster.replies(OBSERVER, client), [(xid, ErrorCode::Ok)]);
 }
 
 #[test]

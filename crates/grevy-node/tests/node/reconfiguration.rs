@@ -1,6 +1,6 @@
 //! Reconfigurations: the roles that they give to servers, and the changes that are refused.
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, create_record};
 use grevy_node::ClientId;
 use grevy_proto::request::{Nullable, Reconfig};
 use grevy_proto::txn::{SetDataTxn, Txn};
@@ -515,6 +515,29 @@ fn a_leader_that_hands_over_logs_no_write_of_a_learner() {
         assert_eq!(cluster.replies(follower, client), expected, "{seed}");
         cluster.check_agreement();
     }
+}
+
+#[test]
+fn a_session_whose_upgrade_a_leader_drops_during_its_hand_over_can_be_resumed() {
+    let mut cluster = Cluster::new(3, 0, 1);
+    cluster.configure(|it| (it.local_sessions, it.upgrade_local_sessions) = (true, true));
+    let (leader, operator) = start_changeable(&mut cluster);
+    let [follower, down] = [1, 2].map(|it| (leader + it) % 3);
+    let client = cluster.connect(follower);
+    let session = cluster.session(follower, client).unwrap();
+    cluster.kill(down);
+    cluster.finish_all();
+    cluster.stuck.insert(follower);
+    let line = voters(&[leader]).replace("2888", "2889");
+    join(&mut cluster, leader, operator, &line);
+    cluster.finish_all();
+    cluster.request(follower, client, OpCode::Create, &create_record("/e", 1));
+    cluster.disconnect(follower, client);
+    let client = cluster.resume(follower, session);
+    cluster.finish_all();
+    cluster.stuck.clear();
+    cluster.run_for(Duration::from_millis(300));
+    assert_eq!(cluster.session(follower, client), Some(session));
 }
 
 #[test]

@@ -52,6 +52,11 @@ impl Peer {
         self.common.origin()
     }
 
+    /// Tells what is left of what clients have written into the history.
+    pub fn written(&self) -> Written {
+        self.common.written
+    }
+
     /// Sets what is left of what clients have written into the history.
     pub fn set_written(&mut self, written: Written) {
         self.common.written = written;
