@@ -120,7 +120,10 @@ impl Node {
             return true;
         }
         self.drop_clients();
-        self.peer.distrust(now.time, &why);
+        match self.repairs.series {
+            1 => self.peer.dissent(now.time, &why),
+            _ => self.peer.distrust(now.time, &why),
+        }
         self.follow_up(now);
         false
     }

@@ -745,7 +745,8 @@ fn slow_votes_in_a_partial_partition_end_in_a_leader() {
 fn wrong_data_is_replaced_or_leaves_a_copy_of_the_right_data() {
     for spoiled in Spoiled::ALL {
         // Seed 9 has wrong digests behind the first one. With seed 47, an observer learns from the former leader.
-        for seed in [1, 2, 9, 47] {
+        // Seed 15 has five voters and a busy leader.
+        for seed in [1, 2, 9, 15, 47] {
             let outcome = wrong_data(seed, spoiled, None);
             let failure = outcome.failure();
             assert!(outcome.violations.is_empty(), "{spoiled:?} {failure}");

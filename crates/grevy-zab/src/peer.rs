@@ -159,6 +159,8 @@ pub struct Peer {
     must_reload: bool,
     /// The leader whose snapshot had no room or whose state differs, and when this server joins that leader again.
     put_off: Option<(ServerId, Time)>,
+    /// The leader whose state differs, and until when another one's state counts as equal to this voter's.
+    dissent: Option<(ServerId, Time)>,
     asking: Option<asking::Asking>,
 }
 
@@ -338,6 +340,7 @@ impl Peer {
             refusals: None,
             must_reload: false,
             put_off: None,
+            dissent: None,
             asking: None,
         }
     }
@@ -618,6 +621,7 @@ impl Peer {
         self.found_at = now;
         self.unreachable.found(vote.leader);
         self.unconfirmed = &self.common.members.voters() - &supporters;
+        self.end_dissent(now, vote.leader);
         if vote.leader == self.common.me {
             self.lead(now, supporters);
         } else {

@@ -77,6 +77,53 @@ fn a_leader_with_a_wrong_state_is_replaced_and_gets_that_of_the_others() {
 }
 
 #[test]
+fn a_busy_leader_of_five_with_a_wrong_state_does_not_come_back_to_spread_it() {
+    for seed in 1..40 {
+        let mut cluster = Cluster::new(5, 0, seed);
+        cluster.start_all();
+        cluster.all_serve(SECONDS);
+        let leader = cluster.leader().unwrap();
+        let writer = cluster.connect(leader);
+        cluster.finish_all();
+        cluster.corrupt(leader, "/rot");
+        for number in 0..20 {
+            cluster.create(leader, writer, &format!("/{number}"));
+            cluster.take_some_steps(12);
+        }
+        cluster.run_for(Duration::from_secs(1));
+        cluster.connect(cluster.leader().unwrap());
+        cluster.run_for(Duration::from_secs(5));
+        let is_right = |at| cluster.serves(at) && !cluster.exists(at, "/rot");
+        assert!((0..5).all(is_right), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_wrong_learner_that_meets_another_leader_is_repaired_by_that_one() {
+    for seed in 1..40 {
+        let mut cluster = Cluster::new(5, 0, seed);
+        cluster.start_all();
+        cluster.all_serve(SECONDS);
+        let leader = cluster.leader().unwrap();
+        let writer = cluster.connect(leader);
+        cluster.finish_all();
+        // The lowest number wins no election.
+        let at = usize::from(leader == 0);
+        cluster.corrupt(at, "/rot");
+        cluster.create(leader, writer, "/a");
+        cluster.run_until("it stops serving", SECONDS, |c| !c.serves(at));
+        cluster.kill(leader);
+        cluster.run_for(Duration::from_secs(1));
+        cluster.connect(cluster.leader().unwrap());
+        cluster.run_for(Duration::from_secs(5));
+        assert!(
+            cluster.serves(at) && !cluster.exists(at, "/rot"),
+            "seed {seed}"
+        );
+    }
+}
+
+#[test]
 fn a_learner_that_the_quorum_needs_is_repaired_at_once() {
     let (mut cluster, leader, writer) = started(1);
     let at = (leader + 1) % 3;

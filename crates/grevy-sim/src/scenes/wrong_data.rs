@@ -45,6 +45,10 @@ pub fn wrong_data(seed: u64, spoiled: Spoiled, bug: Option<Bug>) -> Outcome {
     let voters = if seed.is_multiple_of(3) { 5 } else { 3 };
     let mut options = options(seed, bug);
     (options.digest, options.speaks_keeper, options.requests) = (true, false, 10_000);
+    if seed.is_multiple_of(5) {
+        // Further writes are under way when the learners meet the first wrong digest.
+        (options.think, options.sync_time) = (10_000, 5_000);
+    }
     if let Some(ensemble) = &mut options.ensemble {
         (ensemble.voters, ensemble.observers) = (voters, usize::from(seed % 4 > 1));
         ensemble.masters = seed % 4 > 2;

@@ -100,6 +100,27 @@ impl Peer {
         }
     }
 
+    /// Like [`Peer::distrust`], but a voter keeps its state if another leader is elected at once. That leader's first digest decides then.
+    ///
+    /// A busy leader leaves unapplied transactions behind. The successor would have to reload its state for a quorum that
+    /// asks for snapshots, and the leader with the wrong state would be elected again meanwhile.
+    pub fn dissent(&mut self, now: Time, why: &str) {
+        if let Role::Learning(learner) = &self.role
+            && self.votes()
+            && !self.common.distrusted
+        {
+            self.dissent = Some((learner.leader, now + TIME_TO_MEET));
+        }
+        self.distrust(now, why);
+    }
+
+    pub(super) fn end_dissent(&mut self, now: Time, elected: ServerId) {
+        let is_replaced = |(left, until)| left != elected && now < until;
+        if self.dissent.take().is_some_and(is_replaced) {
+            self.common.distrusted = false;
+        }
+    }
+
     /// Handles a sync from a learner or (`None`) from a client of this server.
     pub fn sync(&mut self, link: Option<LinkId>) {
         if let Role::Leading(leader) = &mut self.role {
