@@ -408,7 +408,10 @@ impl Client {
         let server = favourite.unwrap_or_else(|| self.random.index(ctx.up.len()));
         let link = ctx.dial(Some(self.number), self.address, server);
         let conversation = self.converse(ctx, link, asked);
-        self.next_xid = self.first_xid.unwrap_or(self.next_xid);
+        // The checkers could not tell the refusals of many brief connections apart, if these had equal numbers.
+        if ctx.options.restless == 0 {
+            self.next_xid = self.first_xid.unwrap_or(self.next_xid);
+        }
         self.connection = Some(Live {
             link,
             conversation,
