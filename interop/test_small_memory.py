@@ -156,6 +156,25 @@ def test_a_size_without_its_unit_is_ignored_with_a_warning(new_server):
 
 
 @pytest.mark.timeout(300)
+def test_idle_connections_count_with_their_sockets(server):
+    with crowd_of(2000, server.port):
+        wait_until(lambda: percent_of_bound(server) >= 7, "each connection counts with 5 KB")
+
+
+def test_the_queue_of_a_frozen_follower_shrinks_the_bound_for_clients(new_ensemble):
+    raise_file_limit(2300)
+    ensemble = small_ensemble(new_ensemble)
+    leader = ensemble[2]
+    with crowd_of(2000, ensemble.port(2)):
+        wait_until(lambda: percent_of_bound(leader) >= 7, "the connections count")
+        alone = percent_of_bound(leader)
+        ensemble.pause(3)
+        write_large_values(ensemble.port(1), 60)
+        wait_until(lambda: percent_of_bound(leader) > alone, "the same clients have a larger share")
+        ensemble.resume(3)
+        wait_until(lambda: percent_of_bound(leader) <= alone, "the queue is sent")
+
+
 def test_frozen_learners_take_little_of_the_leaders_memory_and_catch_up_later(new_ensemble):
     ensemble = small_ensemble(new_ensemble, observers=[4, 5, 6])
     frozen = [3, 4, 5, 6]

@@ -365,7 +365,7 @@ impl Connection {
 
     /// Bytes of memory for the output, for all requests without an answer, and for the events that are kept back.
     pub fn memory(&self) -> usize {
-        self.output.memory() + self.unanswered.bytes() + self.held_memory()
+        self.output.memory() + self.unanswered.memory() + self.held_memory()
     }
 
     /// Bytes of answers in the output, or more. All other output is events.

@@ -1,7 +1,7 @@
 //! Divides the memory of the process among its uses.
 //!
 //! The shares follow the size of the machine or container. Clients have [one bound](Budget::clients)
-//! for everything, and a share of their own for each use. Transactions that wait for other servers have room beside that bound.
+//! for everything, and a share of their own for each use. Transactions that wait for other servers shrink that bound.
 
 use crate::metrics::process;
 use std::sync::LazyLock;
@@ -35,9 +35,10 @@ impl Budget {
         self.memory.map_or(usize::MAX, |memory| memory / parts)
     }
 
-    /// Everything that clients occupy, their sockets included: half of the memory that the `tree` leaves, and an eighth at least.
-    pub(crate) fn clients(self, tree: usize) -> Option<usize> {
-        Some((self.memory?.saturating_sub(tree) / 2).max(self.part(8)))
+    /// Everything that clients occupy, their sockets included: half of the memory that is not `taken`, and an eighth at least.
+    /// The tree and the queues for learners come first.
+    pub(crate) fn clients(self, taken: usize) -> Option<usize> {
+        Some((self.memory?.saturating_sub(taken) / 2).max(self.part(8)))
     }
 
     /// Whether another tree may be built beside a `tree` of so many bytes. Transactions that come meanwhile need room, too.
@@ -96,6 +97,11 @@ impl Budget {
     /// All watches. A report on these may take as much again.
     pub(crate) fn watches(self) -> usize {
         self.part(4)
+    }
+
+    /// Like [`Budget::watches`], and within the bound that a `tree` of so many bytes leaves for clients.
+    pub(crate) fn watches_beside(self, tree: usize) -> usize {
+        self.watches().min(self.clients(tree).unwrap_or(usize::MAX))
     }
 
     /// Access control lists that are kept for clients which ask what they have missed.
@@ -163,6 +169,22 @@ mod tests {
             assert!(budget.shared_events() <= clients / 4);
             assert!(clients + budget.lag() <= memory / 4 * 3);
         }
+    }
+
+    #[test]
+    fn a_tree_a_joining_server_and_all_clients_fit_together() {
+        let memory = 1024 * MIB;
+        let budget = Budget::of(memory as u64);
+        for tree in [0, 256, 512, 600].map(|mib| mib * MIB) {
+            let taken = tree + budget.beside(tree).lag_behind_snapshot();
+            assert!(taken + budget.clients(taken).unwrap() < memory, "{tree}");
+        }
+    }
+
+    #[test]
+    fn watches_get_less_once_the_tree_takes_half_of_the_memory() {
+        let watches = |tree| Budget::of(1 << 30).watches_beside(tree * MIB) / MIB;
+        assert_eq!([0, 512, 640, 800].map(watches), [256, 256, 192, 128]);
     }
 
     #[test]

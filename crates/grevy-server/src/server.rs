@@ -278,7 +278,12 @@ impl Server {
         tasks.spawn(driver.clone().fit_lag_limits());
         tasks.spawn(crate::clients::upkeep::run(serving.clone()));
         let events = driver.look_at_node(|node| node.gauge_of_shared_events());
-        tasks.spawn(crate::clients::bound::enforce(serving.clone(), events));
+        let queues = driver.gauge_of_queues();
+        tasks.spawn(crate::clients::bound::enforce(
+            serving.clone(),
+            events,
+            queues,
+        ));
         timer::allow_for_slow_start(driver, self.recovered_at);
         tasks.spawn(timer::run(driver.clone()));
         tasks.spawn(timer::watch_handshakes(driver.clone()));

@@ -100,6 +100,12 @@ impl Unanswered {
         self.bytes
     }
 
+    /// Like [`Unanswered::bytes`], with the entries of the requests and all spare room. An entry is longer than most reads.
+    pub(super) fn memory(&self) -> usize {
+        let entries = self.requests.capacity() * size_of::<Request>();
+        entries + self.submitted_bytes + self.frames.capacity() + self.paths.capacity()
+    }
+
     /// Bytes of the requests that the node has, and of the identities that other servers get with them.
     pub(super) fn submitted_bytes(&self) -> usize {
         self.submitted_bytes

@@ -96,6 +96,18 @@ fn events_that_are_kept_back_count_as_expected_output() {
 }
 
 #[test]
+fn short_waiting_reads_count_with_their_entries() {
+    let mut world = World::new();
+    let (client, _) = world.connect();
+    world.create(client, "/a", 0);
+    for _ in 0..500 {
+        world.read(client, OpCode::Exists, "/", false);
+    }
+    // Each frame has 14 bytes.
+    assert!(world.memory(client) > 500 * 40);
+}
+
+#[test]
 fn kept_events_and_waiting_reads_count_as_memory_of_their_connections() {
     let mut world = World::new();
     let ((writer, _), (client, _)) = (world.connect(), world.connect());

@@ -3,7 +3,7 @@
 //! Each use has a [share](crate::budget) at which requests begin to wait. Those limits neither know of each other, nor count the
 //! little that every connection and its socket may hold. Therefore a task adds up everything from time to time.
 //!
-//! Long answers wait sooner while the tree, watches or logins take much.
+//! Long answers wait sooner while the tree, lagging learners, watches or logins take much.
 //! Clients that have stopped reading get the room that all others leave. Beyond that, those are disconnected that have held
 //! most for longest. A client whose system takes output every second, or that waits for the server, is never disconnected here.
 //! An unusually long TLS handshake that is not finished counts like a client that does not read.
@@ -100,14 +100,19 @@ impl Count {
     }
 }
 
-/// Enforces the bound until the server stops. `shared_events` returns the bytes of the events that connections share.
-pub(crate) async fn enforce(shared: Arc<Shared>, shared_events: impl Fn() -> usize) {
+/// Enforces the bound until the server stops. `shared_events` returns the bytes of the events that connections share,
+/// and `for_learners` those that wait for other servers.
+pub(crate) async fn enforce(
+    shared: Arc<Shared>,
+    shared_events: impl Fn() -> usize,
+    for_learners: impl Fn() -> usize,
+) {
     let (mut tree, mut was_beyond) = (0, false);
     let state = &shared.backlog.bound;
     loop {
         // This thread also accepts connections, and must not wait for a long write.
         tree = shared.tree.try_glance().map_or(tree, |it| it.memory());
-        let Some(bound) = Budget::default().clients(tree) else {
+        let Some(bound) = Budget::default().clients(tree + for_learners()) else {
             return;
         };
         let mut count = Count::of_connections(&shared, was_beyond).await;

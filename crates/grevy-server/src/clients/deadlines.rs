@@ -3,8 +3,12 @@
 use crate::clients::client::Client;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
+
+/// Most entries that are never searched for ended connections.
+const FEW: usize = 256;
 
 /// Connections that have the same time limit.
 #[derive(Debug)]
@@ -13,6 +17,8 @@ pub struct Deadlines {
     start: Instant,
     /// The end of each connection's time, in µs after `start`.
     queue: Mutex<VecDeque<(u64, Weak<Client>)>>,
+    /// The queue's length after the last removal of ended connections, or any smaller one since.
+    weeded: AtomicUsize,
 }
 
 impl Deadlines {
@@ -22,6 +28,7 @@ impl Deadlines {
             limit,
             start: Instant::now(),
             queue: Mutex::default(),
+            weeded: AtomicUsize::new(0),
         }
     }
 
@@ -55,12 +62,23 @@ impl Deadlines {
                 ended += 1;
             }
         }
+        // The entry of an ended connection holds a kilobyte. Brief connections can come by the ten thousand in a second.
+        let weeded = self.weeded.fetch_min(queue.len(), Ordering::Relaxed);
+        if queue.len() > FEW + 2 * weeded {
+            queue.retain(|(_, client)| client.strong_count() > 0);
+            self.weeded.store(queue.len(), Ordering::Relaxed);
+        }
         // Give back the memory that a burst of connections took.
         if queue.capacity() > 64 && queue.len() < queue.capacity() / 4 {
             let room = queue.len() * 2;
             queue.shrink_to(room);
         }
         ended
+    }
+
+    /// Number of entries, some of which may be of ended connections.
+    pub fn entries(&self) -> usize {
+        self.queue.lock().len()
     }
 
     fn micros(&self, at: Instant) -> u64 {

@@ -19,6 +19,8 @@ const QUICK: usize = 256 << 10;
 /// The limit, and what the log has told of it.
 #[derive(Debug)]
 pub struct WatchLimit {
+    budget: Budget,
+    /// The limit at the last look.
     bytes: usize,
     /// Earliest time for the next line in the log.
     next_line: Time,
@@ -32,8 +34,10 @@ pub struct WatchLimit {
 impl WatchLimit {
     /// Returns the limit for a server that may use so many bytes of memory; 0 if that is unknown.
     pub fn new(memory: u64) -> Self {
+        let budget = Budget::of(memory);
         Self {
-            bytes: Budget::of(memory).watches(),
+            budget,
+            bytes: budget.watches(),
             next_line: Time(0),
             closed: 0,
             last_seen: 0,
@@ -54,7 +58,10 @@ impl WatchLimit {
 
     /// Closes the connections with the most watches, as far as all watches exceed the limit.
     pub fn enforce(&mut self, shared: &Shared) {
-        // Measures without the tree's lock, because this thread also accepts connections.
+        // Does not wait for the tree's lock, because this thread also accepts connections.
+        if let Some(tree) = shared.tree.try_glance() {
+            self.bytes = self.budget.watches_beside(tree.memory());
+        }
         let excess = shared.watches.with(|table| table.excess(self.bytes));
         for (watcher, paths) in excess {
             let Some(client) = shared.clients.get(ClientId(watcher.0)) else {
@@ -66,7 +73,7 @@ impl WatchLimit {
             if now >= self.next_line {
                 self.next_line = now + REMINDER;
                 warn!(
-                    "closing connection: watches take up more than {} MiB, a quarter of the server's memory, and this \
+                    "closing connection: watches take up more than {} MiB, their share of the server's memory, and this \
                      client has the most, on {paths} paths; make it watch fewer, or give the server more memory \
                      peer={} closed_since_last_line={}",
                     self.bytes >> 20,

@@ -12,10 +12,11 @@ const PATIENCE: Duration = Duration::from_millis(10);
 impl Driver {
     /// Follows the size of the tree until the server stops.
     pub(crate) async fn fit_lag_limits(self: Arc<Self>) {
-        let Some(peers) = &self.peers else { return };
         let mut fitted = Budget::default();
         loop {
-            if let Some(budget) = self.budget_beside_tree().filter(|it| *it != fitted) {
+            if let Some(peers) = &self.peers
+                && let Some(budget) = self.budget_beside_tree().filter(|it| *it != fitted)
+            {
                 fitted = budget;
                 self.node
                     .lock()
@@ -25,6 +26,12 @@ impl Driver {
             self.free_surplus();
             tokio::time::sleep(INTERVAL).await;
         }
+    }
+
+    /// Returns a function that tells the memory of all that waits to be sent to other servers.
+    pub(crate) fn gauge_of_queues(self: &Arc<Self>) -> impl Fn() -> usize + Send + use<> {
+        let driver = self.clone();
+        move || driver.peers.as_ref().map_or(0, |it| it.links().memory())
     }
 
     /// Does nothing while the node is busy for long.

@@ -499,3 +499,13 @@ fn events_wait_behind_an_answer_that_is_longer_than_all_of_them_may_be() {
     let large = answers.iter().filter(|len| **len > LARGE);
     assert_eq!(large.count(), 40);
 }
+
+#[test]
+fn brief_connections_leave_no_memory_behind_until_their_time_limit() {
+    let server = TestServer::new("brief", "nio.sessionlessCnxnTimeout=3600000\n");
+    for _ in 0..400 {
+        assert!(server.word(b"srvr").contains("Mode"));
+    }
+    let newcomers = &server.parts.serving.newcomers;
+    server.wait_until(|| newcomers.entries() < 300, "most entries are gone");
+}

@@ -11,6 +11,8 @@ use std::time::Duration;
 
 /// Bytes of an idle connection with its session, as measured.
 pub(crate) const IDLE: usize = 1500;
+/// Bytes that Linux needs for an idle socket, as measured. These count for a container's memory.
+const SOCKET: usize = 3700;
 /// Further bytes of an idle connection with TLS, as measured.
 const TLS: usize = 6000;
 
@@ -20,7 +22,7 @@ impl Client {
     pub(in crate::clients) fn footprint(&self, waives: bool) -> Footprint {
         let received = self.buffered.load(Ordering::Relaxed);
         let mut footprint = Footprint {
-            bytes: IDLE + received,
+            bytes: IDLE + SOCKET + received,
             stall: None,
         };
         let Some(wire) = &mut self.wire.try_lock().filter(|wire| !wire.is_over) else {

@@ -152,6 +152,10 @@ impl Link {
         self.out.lock().queue.len()
     }
 
+    pub(super) fn copied_and_shared(&self) -> (usize, usize) {
+        self.out.lock().queue.copied_and_shared()
+    }
+
     /// Whether so much waits behind a snapshot that the snapshot should be finished soon. That would not help a slow learner.
     pub(super) fn has_long_queue(&self) -> bool {
         let out = self.out.lock();

@@ -1,7 +1,7 @@
 //! All connections of the quorum port.
 
 use super::link::Link;
-use super::queue::{Crowd, Queue};
+use super::queue::{self, Crowd, Queue};
 use crate::budget::Budget;
 use crate::wire::{Reader, Wire};
 use grevy_zab::LinkId;
@@ -81,6 +81,12 @@ impl Links {
     /// Whether much output waits behind a snapshot on some connection.
     pub(crate) fn have_long_queue(&self) -> bool {
         self.map.read().values().any(|link| link.has_long_queue())
+    }
+
+    /// Bytes of memory in all queues. Shared transactions count once.
+    pub(crate) fn memory(&self) -> usize {
+        let map = self.map.read();
+        queue::memory(map.values().map(|link| link.copied_and_shared()))
     }
 
     /// Number of connections.

@@ -29,6 +29,13 @@ const HEADER: usize = 20;
 /// Counts the queues of one server that have many copies. Each of these holds a weak reference.
 pub(super) type Crowd = Arc<()>;
 
+/// Adds up the [bytes](Queue::copied_and_shared) of several queues. All end with the newest transaction, so the longest has all shared ones.
+pub(super) fn memory(queues: impl Iterator<Item = (usize, usize)>) -> usize {
+    let add = |(all, most): (usize, usize), (copied, shared)| (all + copied, most.max(shared));
+    let (copied, shared) = queues.fold((0, 0), add);
+    copied + shared
+}
+
 /// The queue of one link.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
@@ -151,6 +158,11 @@ impl Queue {
 
     fn copied(&self) -> usize {
         self.len - self.shared
+    }
+
+    /// Bytes that only this queue has, and bytes that others may share.
+    pub fn copied_and_shared(&self) -> (usize, usize) {
+        (self.copied(), self.shared)
     }
 
     /// Joins or leaves the crowd.
@@ -367,6 +379,15 @@ mod tests {
         assert_eq!(Arc::strong_count(&entry), 1 + 8);
         assert_eq!(send(&mut queue, usize::MAX).len(), 10 * MIB);
         assert_eq!(Arc::strong_count(&entry), 1);
+    }
+
+    #[test]
+    fn transactions_that_several_queues_share_count_once() {
+        let mut queues = [small(), small()];
+        inform(&mut queues[0], 10, MIB);
+        inform(&mut queues[1], 30, MIB);
+        let all = memory(queues.iter().map(Queue::copied_and_shared));
+        assert_eq!(all / MIB, 2 + 2 + 28);
     }
 
     #[test]
