@@ -10,6 +10,7 @@
 use super::progress::{Progress, Stage};
 use super::{Leader, Phase};
 use crate::common::{Common, RoleEnded};
+use crate::learner::who_heals;
 use crate::output::Output;
 use crate::time::Time;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -156,14 +157,16 @@ impl Leader {
             && !self.may_do_without(common, &self.barred)
     }
 
-    /// Whether the voters that have been heard are a quorum without `servers`.
+    /// Whether the voters that have been heard are a quorum without `servers`. A healing server cannot help to establish a leader.
     fn may_do_without(&self, common: &Common, servers: &BTreeSet<ServerId>) -> bool {
         let may_accept = |server: ServerId| {
             // A frozen server stays connected.
             let has_spoken = common.connected.get(&server) == Some(&true)
                 && !common.silent_voters.contains(&server);
             let is_here = has_spoken || self.is_linked(server);
-            self.support.contains(&server) || is_here && !servers.contains(&server)
+            let heals = |link: &Progress| link.server.and_then(who_heals) == Some(server);
+            let may_help = !servers.contains(&server) && !self.links.values().any(heals);
+            self.support.contains(&server) || is_here && may_help
         };
         common.members.is_quorum(may_accept)
     }

@@ -184,6 +184,22 @@ fn a_voter_that_doubts_its_files_is_served_once_the_leader_is_established_or_has
 }
 
 #[test]
+fn a_leader_reloads_at_once_if_the_voter_beside_a_doubtful_one_heals() {
+    for heals in [false, true] {
+        let (mut peer, _) = answer_to_doubtful_after(None, |peer| {
+            peer.link_lost(Time(0), LinkId(1));
+            peer.common.connected.insert(ServerId(2), true);
+            peer.common.silent_voters.remove(&ServerId(2));
+            if heals {
+                answer_of(peer, LinkId(4), -1002, Zxid::ZERO);
+            }
+        });
+        peer.handle_timeout(Time(0) + Duration::from_millis(500));
+        assert_eq!(outputs(&mut peer).contains(&Output::Reload), heals);
+    }
+}
+
+#[test]
 fn a_leader_reloads_its_state_only_from_complete_files() {
     for lacks_files in [false, true] {
         let mut peer = leader(with_proposals(2));
