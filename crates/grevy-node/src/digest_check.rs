@@ -113,6 +113,7 @@ impl Node {
         // A former leader may have been left for its wrong data. The present one's first digest decides.
         let epoch = self.peer.epochs().accepted;
         let is_by_present = zxid.epoch() == epoch && !self.peer.leads();
+        let has_differed = self.differs_from_leader();
         if !is_by_present || !self.repairs.begin(now.time, epoch) {
             if self.tally.digest_mismatches == 1 {
                 self.note(why);
@@ -120,9 +121,9 @@ impl Node {
             return true;
         }
         self.drop_clients();
-        match self.repairs.series {
-            1 => self.peer.dissent(now.time, &why),
-            _ => self.peer.distrust(now.time, &why),
+        match has_differed {
+            true => self.peer.distrust(now.time, &why),
+            false => self.peer.dissent(now.time, &why),
         }
         self.follow_up(now);
         false

@@ -82,19 +82,21 @@ fn a_busy_leader_of_five_with_a_wrong_state_does_not_come_back_to_spread_it() {
         let mut cluster = Cluster::new(5, 0, seed);
         cluster.start_all();
         cluster.all_serve(SECONDS);
-        let leader = cluster.leader().unwrap();
-        let writer = cluster.connect(leader);
-        cluster.finish_all();
-        cluster.corrupt(leader, "/rot");
-        for number in 0..20 {
-            cluster.create(leader, writer, &format!("/{number}"));
-            cluster.take_some_steps(12);
+        for round in 0..3 {
+            let leader = cluster.leader().unwrap();
+            let writer = cluster.connect(leader);
+            cluster.finish_all();
+            cluster.corrupt(leader, "/rot");
+            for number in 0..20 {
+                cluster.create(leader, writer, &format!("/{round}-{number}"));
+                cluster.take_some_steps(12);
+            }
+            cluster.run_for(Duration::from_secs(1));
+            cluster.connect(cluster.leader().unwrap());
+            cluster.run_for(Duration::from_secs(5));
+            let is_right = |at| cluster.serves(at) && !cluster.exists(at, "/rot");
+            assert!((0..5).all(is_right), "seed {seed}, round {round}");
         }
-        cluster.run_for(Duration::from_secs(1));
-        cluster.connect(cluster.leader().unwrap());
-        cluster.run_for(Duration::from_secs(5));
-        let is_right = |at| cluster.serves(at) && !cluster.exists(at, "/rot");
-        assert!((0..5).all(is_right), "seed {seed}");
     }
 }
 

@@ -100,7 +100,7 @@ impl Peer {
         }
     }
 
-    /// Like [`Peer::distrust`], but a voter keeps its state if another leader is elected at once. That leader's first digest decides then.
+    /// Like [`Peer::distrust`], but a voter keeps its state if another Grevy leader is elected at once. That leader's first digest decides then.
     ///
     /// A busy leader leaves unapplied transactions behind. The successor would have to reload its state for a quorum that
     /// asks for snapshots, and the leader with the wrong state would be elected again meanwhile.
@@ -116,7 +116,9 @@ impl Peer {
 
     pub(super) fn end_dissent(&mut self, now: Time, elected: ServerId) {
         let is_replaced = |(left, until)| left != elected && now < until;
-        if self.dissent.take().is_some_and(is_replaced) {
+        // A Java leader's digest may differ because of its locale, and would hide wrong data here.
+        let is_grevy = self.common.pasts.contains_key(&elected);
+        if self.dissent.take().is_some_and(is_replaced) && is_grevy {
             self.common.distrusted = false;
         }
     }
