@@ -155,7 +155,6 @@ def test_a_size_without_its_unit_is_ignored_with_a_warning(new_server):
     assert server.log_tail().count('ignoring GREVY_MEMORY="512"') == 1
 
 
-@pytest.mark.timeout(300)
 def test_idle_connections_count_with_their_sockets(server):
     with crowd_of(2000, server.port):
         wait_until(lambda: percent_of_bound(server) >= 7, "each connection counts with 5 KB")
@@ -175,6 +174,7 @@ def test_the_queue_of_a_frozen_follower_shrinks_the_bound_for_clients(new_ensemb
         wait_until(lambda: percent_of_bound(leader) <= alone, "the queue is sent")
 
 
+@pytest.mark.timeout(300)
 def test_frozen_learners_take_little_of_the_leaders_memory_and_catch_up_later(new_ensemble):
     ensemble = small_ensemble(new_ensemble, observers=[4, 5, 6])
     frozen = [3, 4, 5, 6]

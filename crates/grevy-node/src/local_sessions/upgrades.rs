@@ -160,7 +160,11 @@ impl Node {
         if snapshot <= self.applied || self.queue.iter().any(is_last) {
             return;
         }
-        self.local.upgrading.clear();
+        let is_unsent = |session: &SessionId| {
+            let client = self.clock.client(*session);
+            client.is_some_and(|client| self.forwarding.holds_opening(*session, client))
+        };
+        self.local.upgrading.retain(is_unsent);
         for session in core::mem::take(&mut self.local.doubted) {
             self.local.clock.remove(session);
         }

@@ -34,9 +34,10 @@ impl Driver {
         move || driver.peers.as_ref().map_or(0, |it| it.links().memory())
     }
 
-    /// Does nothing while the node is busy for long.
+    /// Does nothing while the node is busy for long. A server that runs alone has little surplus, and does not wait at all.
     fn free_surplus(&self) {
-        let node = self.node.try_lock_for(PATIENCE);
+        let patience = self.peers.as_ref().map_or(Duration::ZERO, |_| PATIENCE);
+        let node = self.node.try_lock_for(patience);
         let surplus = node.map(|mut node| node.take_surplus());
         if let Some(surplus) = surplus.filter(|it| !it.is_empty()) {
             tokio::task::spawn_blocking(move || drop(surplus));
