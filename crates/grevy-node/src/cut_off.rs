@@ -3,17 +3,20 @@
 //! Such a learner still answers pings, so its clients see no reason to move. But a silent leader may also be frozen. Then no
 //! session ends, and clients are best off where they are. Followers therefore tell the other servers while they miss their
 //! leader. A learner counts as cut off if those that tell nothing are a quorum together with the leader.
+//!
+//! A quorum may also have left the leader, whose end this learner has missed. The next leader would not wait for this learner, which therefore leaves, too.
 
 use crate::clients::Clients;
 use crate::connection::CloseReason;
 use crate::node::Node;
 use crate::output::Service;
 use crate::reports::PlainLeader;
-use crate::time::Time;
+use crate::time::{Now, Time};
 use alloc::collections::BTreeSet;
 use alloc::format;
 use core::time::Duration;
 use grevy_proto::ServerId;
+use grevy_proto::election::{Notification, PeerState};
 
 /// Number of looks in one interval of the leader's pings.
 const LOOKS: u32 = 4;
@@ -65,17 +68,33 @@ impl Node {
     }
 
     /// Notes a message on the election port. A voter that hears its leader sends none unasked.
-    pub(crate) fn note_election_message(&mut self, from: ServerId) {
+    pub(crate) fn note_election_message(&mut self, from: ServerId, message: &Notification) {
+        if let Some(leader) = self.peer.direct_leader() {
+            match message.state == PeerState::Looking || message.leader != leader {
+                true => self.left_leader.insert(from),
+                false => self.left_leader.remove(&from),
+            };
+        }
         if let (Some(silence), Service::Open) = (&mut self.silence, self.service) {
             silence.with_leader.remove(&from);
         }
     }
 
     /// Tells others of the leader's silence, and closes the connections whose sessions are in danger.
-    pub(crate) fn look_at_silence(&mut self, now: Time, clients: &impl Clients) {
-        if self.silence_due().is_none_or(|due| now < due) {
+    pub(crate) fn look_at_silence(&mut self, now: Now, clients: &impl Clients) {
+        if self.silence_due().is_none_or(|due| now.time < due) {
             return;
         }
+        let has_left = |it| self.left_leader.contains(&it);
+        if self.peer.direct_leader().is_some() && self.peer.members().is_quorum(has_left) {
+            let why = "the leader is silent, and a quorum has left that leader";
+            self.peer.step_down(now.time, why);
+            return self.follow_up(now);
+        }
+        self.judge_silence(now.time, clients);
+    }
+
+    fn judge_silence(&mut self, now: Time, clients: &impl Clients) {
         let lasted = now - self.ping_overdue.before(self.ping_patience());
         let silence = self.silence.get_or_insert_with(|| Silence {
             next_look: now,
@@ -138,7 +157,12 @@ impl Node {
 
     /// The least time after this learner's last report for which the leader keeps a session. Clients ping after a third of their `timeout`.
     fn kept_without_reports(&self, timeout: Duration) -> Duration {
-        let awaited = match self.peer.confirms_syncs() {
+        // The leader awaits reports only for the sessions that it has heard of on the present link.
+        let last_report = self.ping_overdue.before(self.ping_patience());
+        let is_named = self
+            .named_since
+            .is_none_or(|since| last_report - since >= timeout / 3);
+        let awaited = match self.peer.confirms_syncs() && is_named {
             true => self
                 .peer
                 .longest_silence()

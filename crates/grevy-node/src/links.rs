@@ -38,7 +38,7 @@ impl Node {
 
     /// Handles a message from the election port.
     pub fn election_message(&mut self, now: Now, from: ServerId, message: &Notification) {
-        self.note_election_message(from);
+        self.note_election_message(from, message);
         self.peer.handle_notification(now.time, from, message);
         self.follow_up(now);
     }

@@ -49,13 +49,13 @@ use crate::tally::Tally;
 use crate::time::{Now, Time};
 use crate::turns::Turns;
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 use grevy_proto::txn::TxnHeader;
-use grevy_proto::{Epoch, ErrorCode, OpCode, SessionId, Zxid};
+use grevy_proto::{Epoch, ErrorCode, OpCode, ServerId, SessionId, Zxid};
 use grevy_tree::Tree;
 use grevy_tree::prepare::Pending;
 use grevy_zab::{
@@ -177,6 +177,10 @@ pub struct Node {
     /// The time from which on this learner reports without waiting for a ping.
     pub(crate) ping_overdue: Time,
     pub(crate) silence: Option<Silence>,
+    /// The servers that have told since the last report that they do not have this learner's leader.
+    pub(crate) left_leader: BTreeSet<ServerId>,
+    /// After a return to the same leader: the time from which on reports on the new link name sessions.
+    pub(crate) named_since: Option<Time>,
     /// The signs in such reports that the next answer repeats.
     pub(crate) reported_unasked: BTreeMap<SessionId, Sign>,
     pub(crate) unanswered: Option<Unanswered>,
@@ -331,6 +335,8 @@ impl Node {
             reported: now.time,
             ping_overdue: now.time,
             silence: None,
+            left_leader: BTreeSet::new(),
+            named_since: None,
             reported_unasked: BTreeMap::new(),
             unanswered: None,
             plain_leader: PlainLeader::Unasked,

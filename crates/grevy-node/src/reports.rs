@@ -177,6 +177,7 @@ impl Node {
     pub(crate) fn expect_ping(&mut self, now: Time) {
         self.ping_overdue = now + self.ping_patience();
         self.silence = None;
+        self.left_leader.clear();
     }
 
     /// The time after a report from which on the next ping is overdue.

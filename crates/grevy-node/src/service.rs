@@ -159,6 +159,7 @@ impl Node {
             true => Time(0),
             false => self.reported.before(self.config.tick),
         };
+        self.named_since = (!is_new).then_some(self.reported);
         if !is_new && !self.peer.leads() {
             self.also_heard.extend(self.clock.gone_since(self.reported));
         }

@@ -416,7 +416,7 @@ impl Node {
         self.search_on(now, clients);
         self.advance_java_requests(now, tree);
         self.keep_pace(now);
-        self.look_at_silence(now.time, clients);
+        self.look_at_silence(now, clients);
         self.wait_for_watchers(now, clients);
         self.give_up_resumes(now.time, clients);
         if self.service == Service::Paused && now.time >= self.held_until {

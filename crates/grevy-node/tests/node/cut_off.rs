@@ -56,6 +56,41 @@ fn clients_stay_while_the_leader_is_silent_for_all() {
 }
 
 #[test]
+fn a_follower_that_misses_its_leader_s_end_keeps_its_clients_under_the_next_one() {
+    for (seed, silent_ticks) in (1..10).flat_map(|seed| [(seed, 0), (seed, 1)]) {
+        let mut cluster = Cluster::new(5, 0, seed);
+        cluster.sync_limit = 60;
+        cluster.start_all();
+        cluster.all_serve(60 * TICK);
+        let old = cluster.leader().unwrap();
+        let at = (old + 1) % 5;
+        let (client, session) = open(&mut cluster, at, 3);
+        cluster.held_up.extend([(old, at), (at, old)]);
+        assert!(lasts(&mut cluster, at, client, silent_ticks));
+        cluster.kill(old);
+        assert!(lasts(&mut cluster, at, client, 10), "{seed}");
+        let leader = cluster.leader().unwrap();
+        assert!(cluster.knows_session(leader, session), "{seed}");
+    }
+}
+
+#[test]
+fn a_client_that_was_not_reported_since_a_rejoin_is_sent_away_in_time() {
+    let (mut cluster, [leader, at, _]) = started(|it| it.sync_limit = 60);
+    let (client, session) = open(&mut cluster, at, 10);
+    assert!(lasts(&mut cluster, at, client, 1));
+    cluster.run_for(2 * TICK);
+    cluster.isolate(at, true);
+    cluster.isolate(at, false);
+    cluster.run_within("its service", TICK, |it| it.serves(at));
+    cluster.finish_all();
+    cluster.held_up.extend([(leader, at), (at, leader)]);
+    assert!(!lasts(&mut cluster, at, client, 20));
+    let moved = cluster.resume(leader, session);
+    assert_eq!(cluster.session(leader, moved), Some(session));
+}
+
+#[test]
 fn clients_stay_after_a_short_interruption() {
     let (mut cluster, [leader, at, _]) = started(|it| it.sync_limit = 60);
     let (client, _) = open(&mut cluster, at, 5);
