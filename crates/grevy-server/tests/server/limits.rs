@@ -1,6 +1,6 @@
 //! Tests the limits on frames and connections.
 
-use crate::client::{Client, connect_frame, request_frame, wait_for_end};
+use crate::client::{Client, connect_frame, request_frame, resume_frame, wait_for_end};
 use crate::test_server::{NEIGHBOURS, PATIENCE, TestServer};
 use grevy_node::effort;
 use grevy_proto::multi::{MultiOp, encode_multi};
@@ -508,4 +508,22 @@ fn brief_connections_leave_no_memory_behind_until_their_time_limit() {
     }
     let newcomers = &server.parts.serving.newcomers;
     server.wait_until(|| newcomers.entries() < 300, "most entries are gone");
+}
+
+#[test]
+fn an_unfinished_request_stops_counting_when_its_connection_is_closed() {
+    let server = TestServer::new("unfinished", "");
+    let backlog = &server.parts.serving.backlog;
+    let mut client = Client::connect(server.address);
+    let frame = Client::set_frame("/", &vec![1; 500_000]);
+    let stream = &mut client.stream;
+    stream
+        .write_all(&frame[..400_000])
+        .expect("the server takes it");
+    server.wait_until(|| backlog.used().0 >= 400_000, "the request counts");
+    let mut moved = TcpStream::connect(server.address).expect("the port is open");
+    let resume = resume_frame(client.session, PATIENCE);
+    moved.write_all(&resume).expect("the server takes it");
+    stream.read_to_end(&mut Vec::new()).expect("an orderly end");
+    assert!(backlog.used().0 < 100_000);
 }

@@ -434,6 +434,7 @@ impl Serve {
     fn half_close(&mut self) -> io::Result<()> {
         self.state = State::Draining;
         self.unhandled = None;
+        self.account();
         self.client.shared.clients.unread.forget(self.client.id);
         self.client.shared.lingering.push(&self.client);
         let mut wire = self.client.wire();
