@@ -4,7 +4,7 @@
 //! session ends, and clients are best off where they are. Followers therefore tell the other servers while they miss their
 //! leader. A learner counts as cut off if those that tell nothing are a quorum together with the leader.
 //!
-//! A quorum may also have left the leader, whose end this learner has missed. The next leader would not wait for this learner, which therefore leaves, too.
+//! A quorum may also have left the leader, whose end a follower has missed. The next leader would not wait for that follower, which therefore leaves, too.
 
 use crate::clients::Clients;
 use crate::connection::CloseReason;
@@ -69,18 +69,17 @@ impl Node {
 
     /// Notes a message on the election port. A voter that hears its leader sends none unasked.
     pub(crate) fn note_election_message(&mut self, from: ServerId, message: &Notification) {
-        if let Some(leader) = self.peer.direct_leader() {
-            match message.state == PeerState::Looking || message.leader != leader {
-                true => self.left_leader.insert(from),
-                false => self.left_leader.remove(&from),
-            };
+        // A later message does not take this back, because the same server may be elected for a new epoch.
+        let has_left = |leader| message.state == PeerState::Looking || message.leader != leader;
+        if self.peer.direct_leader().is_some_and(has_left) {
+            self.left_leader.insert(from);
         }
         if let (Some(silence), Service::Open) = (&mut self.silence, self.service) {
             silence.with_leader.remove(&from);
         }
     }
 
-    /// Tells others of the leader's silence, and closes the connections whose sessions are in danger.
+    /// Leaves a silent leader that a quorum has left, or judges the silence.
     pub(crate) fn look_at_silence(&mut self, now: Now, clients: &impl Clients) {
         if self.silence_due().is_none_or(|due| now.time < due) {
             return;
@@ -94,6 +93,7 @@ impl Node {
         self.judge_silence(now.time, clients);
     }
 
+    /// Tells others of the leader's silence, and closes the connections whose sessions are in danger.
     fn judge_silence(&mut self, now: Time, clients: &impl Clients) {
         let lasted = now - self.ping_overdue.before(self.ping_patience());
         let silence = self.silence.get_or_insert_with(|| Silence {

@@ -179,7 +179,7 @@ pub struct Node {
     pub(crate) silence: Option<Silence>,
     /// The servers that have told since the last report that they do not have this learner's leader.
     pub(crate) left_leader: BTreeSet<ServerId>,
-    /// After a return to the same leader: the time from which on reports on the new link name sessions.
+    /// The time from which on the reports on this link name sessions, if this learner has returned to the same leader.
     pub(crate) named_since: Option<Time>,
     /// The signs in such reports that the next answer repeats.
     pub(crate) reported_unasked: BTreeMap<SessionId, Sign>,

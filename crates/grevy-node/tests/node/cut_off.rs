@@ -75,6 +75,21 @@ fn a_follower_that_misses_its_leader_s_end_keeps_its_clients_under_the_next_one(
 }
 
 #[test]
+fn a_follower_that_misses_its_leader_s_restart_keeps_its_clients() {
+    let (mut cluster, [leader, at, _]) = started(|it| it.sync_limit = 60);
+    let (client, session) = open(&mut cluster, at, 3);
+    cluster.held_up.extend([(leader, at), (at, leader)]);
+    cluster.kill(leader);
+    cluster.start(leader);
+    cluster.run_for(TICK / 4);
+    assert_eq!(cluster.leader(), Some(leader));
+    cluster.run_within("its pause", TICK, |it| !it.serves(at));
+    cluster.held_up.clear();
+    assert!(lasts(&mut cluster, at, client, 10));
+    assert!(cluster.knows_session(leader, session));
+}
+
+#[test]
 fn a_client_that_was_not_reported_since_a_rejoin_is_sent_away_in_time() {
     let (mut cluster, [leader, at, _]) = started(|it| it.sync_limit = 60);
     let (client, session) = open(&mut cluster, at, 10);
