@@ -118,7 +118,8 @@ impl Peer {
 
     /// Looks for a leader. Leaves `server` out if it has failed before.
     fn look_without(&mut self, now: Time, server: ServerId, why: String) {
-        let tried_for = now - self.found_at;
+        // No attempt takes longer unless this server has stood still, for which the leader is not to blame.
+        let tried_for = (now - self.found_at).min(self.common.agreement() * 2);
         let pause = (tried_for + self.election.finalize_wait) * 2;
         let until = now + pause.min(self.common.timing.init);
         self.unreachable.failed(server, until);

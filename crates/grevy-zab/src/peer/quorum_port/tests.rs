@@ -43,6 +43,23 @@ fn a_leader_whose_port_stays_silent_twice_is_left_out() {
 }
 
 #[test]
+fn a_long_standstill_of_this_server_does_not_leave_the_leader_out_for_as_long() {
+    let (mut peer, mut now) = (member(1, at(1, 3), at(1, 7)), Time(0));
+    peer.common.timing.init = Duration::from_hours(10);
+    for (link, minutes) in [(1, 1), (2, 60)] {
+        tell_of_leader(&mut peer, now);
+        assert!(dials(&mut peer));
+        peer.link_dialled(now, LinkId(link));
+        now = now + Duration::from_mins(minutes);
+        peer.link_lost(now, LinkId(link));
+    }
+    now = now + Duration::from_mins(2);
+    peer.handle_timeout(now);
+    tell_of_leader(&mut peer, now);
+    assert!(dials(&mut peer));
+}
+
+#[test]
 fn a_java_leader_whose_proxy_hangs_up_is_dialled_for_two_seconds() {
     let (mut peer, mut now) = (member(1, at(1, 3), at(1, 7)), Time(0));
     tell_of_leader(&mut peer, now);
