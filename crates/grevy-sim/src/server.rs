@@ -115,6 +115,8 @@ struct Run {
     sockets: BTreeMap<ClientId, Socket>,
     by_link: BTreeMap<LinkId, ClientId>,
     next_client: u32,
+    /// Election connections that came up or went down during a pause, in order.
+    election_peers: VecDeque<(usize, bool)>,
     store: Store,
     log: LogThread,
     snapshots: SnapshotThread,
@@ -177,7 +179,7 @@ pub enum Task {
     /// Dials another server's quorum port.
     Dial(Dial),
     /// Tells the node that an election connection came up or went down.
-    ElectionPeer(usize, bool),
+    ElectionPeer,
     /// Purges old files.
     Purge,
     /// Begins an orderly stop.
@@ -376,7 +378,7 @@ impl Server {
             Task::Quorum(link) => self.quorum(ctx, link),
             Task::Silence(link) => self.silence(ctx, link),
             Task::Dial(dial) => self.try_dial(ctx, dial),
-            Task::ElectionPeer(other, up) => self.election_peer(ctx, other, up),
+            Task::ElectionPeer => self.tell_election_peer(ctx),
             Task::Purge => self.purge(ctx),
             Task::BeginStop => self.begin_stop(ctx),
             Task::End => self.end(ctx),

@@ -596,6 +596,13 @@ fn a_leader_that_accepts_writes_from_old_routes_is_found() {
     assert!(found);
 }
 
+/// With this seed, a voter restarts while the leader's pause is extended.
+#[test]
+fn a_frozen_server_learns_of_lost_and_new_connections_in_order() {
+    let outcome = partial_partition(7_004_286, Ports::Both, Duration::from_secs(40));
+    assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+}
+
 #[test]
 fn sessions_of_restless_clients_begin_move_and_end_rightly() {
     let (mut moves, mut upgrades) = (0, 0);

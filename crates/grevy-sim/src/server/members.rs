@@ -140,12 +140,25 @@ impl Server {
 
     /// Tells the node whether there is an election connection to another server.
     pub fn election_peer(&mut self, ctx: &mut Context, other: usize, up: bool) {
+        if let Some(run) = &mut self.run {
+            run.election_peers.push_back((other, up));
+        }
+        self.tell_election_peer(ctx);
+    }
+
+    /// Tells the oldest change of an election connection. A pause that is extended must not change the order.
+    pub(super) fn tell_election_peer(&mut self, ctx: &mut Context) {
         if let Some(until) = self.paused_until
             && until > ctx.schedule.now()
         {
             let delay = until.0 - ctx.schedule.now().0;
-            return self.schedule(ctx, delay, Task::ElectionPeer(other, up));
+            return self.schedule(ctx, delay, Task::ElectionPeer);
         }
+        let oldest = self
+            .run
+            .as_mut()
+            .and_then(|run| run.election_peers.pop_front());
+        let Some((other, up)) = oldest else { return };
         let now = self.now_of(ctx);
         let other = ServerId(other as i64 + 1);
         self.with_node(ctx, |node, _, _| node.election_peer(now, other, up));

@@ -364,6 +364,7 @@ impl Server {
         ctx.up[self.index] = self.incarnation;
         self.run = Some(Run {
             node,
+            election_peers: Default::default(),
             watches: RefCell::new(WatchTable::new(self.tree_config.hash_seed)),
             noted: if alone { tree.last_zxid().0 } else { i64::MIN },
             tree,
