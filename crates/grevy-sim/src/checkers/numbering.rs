@@ -8,7 +8,7 @@ use crate::history::{Frame, Heard, History};
 use crate::model::txn::{Change, LoggedTxn};
 use crate::net::LinkId;
 use crate::operation::Operation;
-use grevy_proto::{ErrorCode, Zxid};
+use grevy_proto::Zxid;
 use std::collections::BTreeMap;
 
 /// Distance between the numbers of two connections: request 5 of the fourth one becomes 30005.
@@ -104,9 +104,7 @@ fn attribute(history: &History, entries: &mut [LoggedTxn]) {
         let free = candidates.into_iter().flatten().filter(|a| !a.is_taken);
         // If several are equally likely, take the newest connection: the session is probably there.
         let chosen = free.max_by_key(|asked| Likelihood {
-            // A reply without a transaction has the zxid of the last one, which may have the same number.
-            is_named: asked.reply.is_some_and(|reply| names(reply, entry))
-                && fits(asked.operation, &entry.change),
+            is_named: asked.reply.is_some_and(|reply| names(reply, entry)),
             // A request that is refused as moved ends its connection without a reply.
             fits: fits(asked.operation, &entry.change)
                 && !(p09::is_moved(&entry.change) && asked.reply.is_some()),
@@ -217,10 +215,6 @@ fn replacements(history: &History) -> BTreeMap<LinkId, u64> {
 /// Whether a request could have become this change.
 pub fn fits(operation: &Operation, change: &Change) -> bool {
     match (operation, change) {
-        // The multi of an ended session fails part by part.
-        (Operation::Multi(parts), Change::Error(code)) if !parts.is_empty() => {
-            *code != ErrorCode::SessionExpired.wire()
-        }
         (_, Change::Error(_)) => true,
         (Operation::Create(create), Change::Create { path, data, .. }) => {
             path.starts_with(&create.path) && create.data == *data

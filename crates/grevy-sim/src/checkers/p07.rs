@@ -1,7 +1,7 @@
 //! P7: a write that is acknowledged before another write is sent comes first. P8: the reply to a
 //! sync covers all writes acknowledged before the sync was sent.
 
-use super::{Case, is_empty};
+use super::Case;
 use crate::history::Frame;
 use crate::operation::Operation;
 use grevy_node::Time;
@@ -44,10 +44,6 @@ pub fn check(case: &mut Case<'_>) {
             let Some(&txn) = case.txns.get(&(session, sent.xid)) else {
                 continue;
             };
-            // A refusal that no client saw has no effect, and may be that of another request with the same number.
-            if reply.is_none() && is_empty(&case.entries[txn]) {
-                continue;
-            }
             let own = case.entries[txn].zxid;
             moments.push((sent.at, 0, Moment::Sent(own)));
             if let Some((at, ..)) = reply {
