@@ -18,6 +18,13 @@ fn started(seed: u64) -> (Cluster, usize, ClientId) {
     (cluster, leader, writer)
 }
 
+fn five_voters(seed: u64) -> Cluster {
+    let mut cluster = Cluster::new(5, 0, seed);
+    cluster.start_all();
+    cluster.all_serve(SECONDS);
+    cluster
+}
+
 #[test]
 fn a_learner_s_wrong_state_is_replaced_by_the_leader_s() {
     for seed in 1..20 {
@@ -79,9 +86,7 @@ fn a_leader_with_a_wrong_state_is_replaced_and_gets_that_of_the_others() {
 #[test]
 fn a_busy_leader_of_five_with_a_wrong_state_does_not_come_back_to_spread_it() {
     for seed in 1..40 {
-        let mut cluster = Cluster::new(5, 0, seed);
-        cluster.start_all();
-        cluster.all_serve(SECONDS);
+        let mut cluster = five_voters(seed);
         for round in 0..3 {
             let leader = cluster.leader().unwrap();
             let writer = cluster.connect(leader);
@@ -103,9 +108,7 @@ fn a_busy_leader_of_five_with_a_wrong_state_does_not_come_back_to_spread_it() {
 #[test]
 fn a_wrong_learner_that_meets_another_leader_is_repaired_by_that_one() {
     for seed in 1..40 {
-        let mut cluster = Cluster::new(5, 0, seed);
-        cluster.start_all();
-        cluster.all_serve(SECONDS);
+        let mut cluster = five_voters(seed);
         let leader = cluster.leader().unwrap();
         let writer = cluster.connect(leader);
         cluster.finish_all();
@@ -115,6 +118,7 @@ fn a_wrong_learner_that_meets_another_leader_is_repaired_by_that_one() {
         cluster.create(leader, writer, "/a");
         cluster.run_until("it stops serving", SECONDS, |c| !c.serves(at));
         cluster.kill(leader);
+        cluster.expect_another_mismatch(at);
         cluster.run_for(Duration::from_secs(1));
         cluster.connect(cluster.leader().unwrap());
         cluster.run_for(Duration::from_secs(5));

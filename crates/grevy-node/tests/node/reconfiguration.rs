@@ -489,19 +489,24 @@ fn clients_of_a_leader_that_loses_its_vote_get_all_answers_in_order() {
     }
 }
 
+/// Has the leader of three voters propose another port for itself. The next server's disk holds that change up, and the third one is down.
+fn begin_hand_over(cluster: &mut Cluster, leader: usize, operator: ClientId) {
+    cluster.kill((leader + 2) % 3);
+    cluster.finish_all();
+    cluster.stuck.insert((leader + 1) % 3);
+    let line = voters(&[leader]).replace("2888", "2889");
+    join(cluster, leader, operator, &line);
+    cluster.finish_all();
+}
+
 /// The successor would lack such a write. The old leader could not follow it, although the quorum needs both.
 #[test]
 fn a_leader_that_hands_over_logs_no_write_of_a_learner() {
     for seed in 1..10 {
         let (mut cluster, leader, operator) = growing(0, seed);
-        let [follower, down] = [1, 2].map(|it| (leader + it) % 3);
+        let follower = (leader + 1) % 3;
         let client = cluster.connect(follower);
-        cluster.kill(down);
-        cluster.finish_all();
-        cluster.stuck.insert(follower);
-        let line = voters(&[leader]).replace("2888", "2889");
-        join(&mut cluster, leader, operator, &line);
-        cluster.finish_all();
+        begin_hand_over(&mut cluster, leader, operator);
         let logged = cluster.logged(leader);
         let asked = [
             cluster.create(follower, client, "/a"),
@@ -522,15 +527,10 @@ fn a_session_whose_upgrade_a_leader_drops_during_its_hand_over_can_be_resumed() 
     let mut cluster = Cluster::new(3, 0, 1);
     cluster.configure(|it| (it.local_sessions, it.upgrade_local_sessions) = (true, true));
     let (leader, operator) = start_changeable(&mut cluster);
-    let [follower, down] = [1, 2].map(|it| (leader + it) % 3);
+    let follower = (leader + 1) % 3;
     let client = cluster.connect(follower);
     let session = cluster.session(follower, client).unwrap();
-    cluster.kill(down);
-    cluster.finish_all();
-    cluster.stuck.insert(follower);
-    let line = voters(&[leader]).replace("2888", "2889");
-    join(&mut cluster, leader, operator, &line);
-    cluster.finish_all();
+    begin_hand_over(&mut cluster, leader, operator);
     cluster.request(follower, client, OpCode::Create, &create_record("/e", 1));
     cluster.disconnect(follower, client);
     let client = cluster.resume(follower, session);

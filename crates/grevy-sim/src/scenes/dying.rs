@@ -49,9 +49,7 @@ impl Trouble {
     fn slack(self) -> Duration {
         match self {
             Self::None | Self::Restarted | Self::LeaderLost => 2 * TICK,
-            Self::Flapping => 7 * TICK,
-            // The leader allows for a ping that was not due yet, and that the learner could not report.
-            Self::Absent => TIMEOUT / 3 + 4 * TICK,
+            Self::Flapping | Self::Absent => 7 * TICK,
             Self::FlappingWithLocalSessions => 2 * TIMEOUT,
         }
     }

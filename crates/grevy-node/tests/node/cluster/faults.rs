@@ -89,6 +89,11 @@ impl Cluster {
         run.tree.apply(&header, &txn, &mut |_| {});
     }
 
+    /// Lets a corrupted server find its wrong state once more, under another leader.
+    pub fn expect_another_mismatch(&mut self, at: usize) {
+        self.run(at).corrupted += 1;
+    }
+
     /// Makes the server `to` believe that `from` proposes this.
     pub fn forge_proposal(&mut self, from: usize, to: usize, zxid: Zxid, txn: &Txn<'_>) {
         let entry = forged_entry(zxid, txn).into();

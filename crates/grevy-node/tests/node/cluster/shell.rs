@@ -278,8 +278,7 @@ impl Shell for Called<'_> {
         run.node
             .apply_committed(now, &mut run.tree, &run.watches, &run.clients);
         assert!(run.tree.last_zxid() >= before);
-        // A learner may leave two leaders before it gets a snapshot.
-        let expected = 2 * u64::from(run.corrupted);
+        let expected = u64::from(run.corrupted);
         let is_expected = run.node.digest_mismatches() <= expected;
         assert!(
             is_expected || self.cluster.has_wrong_digests,
