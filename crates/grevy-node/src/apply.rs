@@ -115,7 +115,9 @@ impl Node {
     fn has_applicable(&self) -> bool {
         match self.queue.front() {
             Some(Queued::Txn { header, .. }) => header.zxid <= self.peer.committed(),
-            Some(Queued::Sync { number, .. }) => *number <= self.peer.syncs_released(),
+            Some(Queued::Sync { number, .. } | Queued::Ended { number, .. }) => {
+                *number <= self.peer.syncs_released()
+            }
             Some(Queued::Refused { .. } | Queued::LocalClose { .. } | Queued::Lost { .. }) => true,
             None => false,
         }
@@ -270,6 +272,9 @@ impl Node {
                         c.complete(ErrorCode::Ok, |out| path.encode(out), view);
                     });
                 }
+                Queued::Ended {
+                    client, session, ..
+                } => drop(clients.with(client, |c| c.session_refused(session))),
                 Queued::Refused { client, code } => {
                     let view = self.view(now, access.tree(), watches);
                     clients.with(client, |c| c.complete(code, |_| {}, view));

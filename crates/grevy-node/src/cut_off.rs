@@ -74,6 +74,10 @@ impl Node {
         if self.peer.direct_leader().is_some_and(has_left) {
             self.left_leader.insert(from);
         }
+        // A straggler that looks later has clients whose sessions must last until its report.
+        if message.state == PeerState::Looking && self.service != Service::Open {
+            self.stragglers.has_looked(from);
+        }
         if let (Some(silence), Service::Open) = (&mut self.silence, self.service) {
             silence.with_leader.remove(&from);
         }
@@ -155,6 +159,12 @@ impl Node {
         }
     }
 
+    /// The time for which a leader awaits the report of a silent learner, unless that is more than twice a session's timeout.
+    pub(crate) fn wait_for_reports(&self) -> Duration {
+        let silence = self.peer.longest_silence();
+        silence.max(self.wait_for_lost_learner())
+    }
+
     /// The least time after this learner's last report for which the leader keeps a session. Clients ping after a third of their `timeout`.
     fn kept_without_reports(&self, timeout: Duration) -> Duration {
         // The leader awaits reports only for the sessions that it has heard of on the present link.
@@ -163,10 +173,7 @@ impl Node {
             .named_since
             .is_none_or(|since| last_report - since >= timeout / 3);
         let awaited = match self.peer.confirms_syncs() && is_named {
-            true => self
-                .peer
-                .longest_silence()
-                .max(self.wait_for_lost_learner()),
+            true => self.wait_for_reports(),
             false => Duration::ZERO,
         };
         awaited.clamp(timeout * 2 / 3, timeout * 2)

@@ -118,6 +118,7 @@ impl Node {
         if self.waits_for_quorum(now.time, clients) {
             return;
         }
+        self.await_stragglers(now.time);
         self.forget_lost_learners(now.time);
         self.expiry.small = self
             .rest_on(now, tree, self.expiry.small)

@@ -39,12 +39,13 @@ use crate::read_only::ReadOnly;
 use crate::reaper::Reaper;
 use crate::relaying::Revalidations;
 use crate::reports::{PlainLeader, Unanswered};
+use crate::resuming::Resuming;
 use crate::routes::Routes;
 use crate::session_clock::SessionClock;
-use crate::sessions::Resuming;
 use crate::signs::Sign;
 use crate::slow_watchers::SlowWatchers;
 use crate::stopping::Stopping;
+use crate::stragglers::Stragglers;
 use crate::tally::Tally;
 use crate::time::{Now, Time};
 use crate::turns::Turns;
@@ -97,6 +98,12 @@ pub(crate) enum Queued {
     Sync {
         client: ClientId,
         path: Box<str>,
+        number: u64,
+    },
+    /// A client of this leader wants a session that has ended; refused when `number` syncs are released.
+    Ended {
+        client: ClientId,
+        session: SessionId,
         number: u64,
     },
     Refused {
@@ -179,6 +186,7 @@ pub struct Node {
     pub(crate) silence: Option<Silence>,
     /// The servers that have told since the last report that they do not have this learner's leader.
     pub(crate) left_leader: BTreeSet<ServerId>,
+    pub(crate) stragglers: Stragglers,
     /// The time from which on the reports on this link name sessions, if this learner has returned to the same leader.
     pub(crate) named_since: Option<Time>,
     /// The signs in such reports that the next answer repeats.
@@ -336,6 +344,7 @@ impl Node {
             ping_overdue: now.time,
             silence: None,
             left_leader: BTreeSet::new(),
+            stragglers: Stragglers::default(),
             named_since: None,
             reported_unasked: BTreeMap::new(),
             unanswered: None,

@@ -46,6 +46,7 @@ impl Node {
             self.service = Service::Paused;
             self.held_until = now.time + self.hold_time(now.time);
             self.local.unserved_since = now.time;
+            self.suspect_stragglers(now.time);
             self.put_off_read_only();
             self.put_off_look_at_resumes(now.time);
             self.outputs.push_back(Output::Service(Service::Paused));
@@ -72,12 +73,16 @@ impl Node {
         self.snapshot_for_learners = ForLearners::No;
         self.syncs = 0;
         for queued in &mut self.queue {
-            if let Queued::Sync { client, .. } = queued {
-                *queued = Queued::Refused {
-                    client: *client,
+            *queued = match *queued {
+                Queued::Sync { client, .. } => Queued::Refused {
+                    client,
                     code: ErrorCode::ConnectionLoss,
-                };
-            }
+                },
+                Queued::Ended {
+                    client, session, ..
+                } => Queued::Lost { session, client },
+                _ => continue,
+            };
         }
     }
 

@@ -42,6 +42,8 @@ pub enum Owner {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Session {
     timeout_ms: u32,
+    /// The longest timeout that learners have reported since the session moved. Half-open connections may have older ones.
+    reported_ms: u32,
     /// Where it came in last. `None`: not known yet; the sender of its next request becomes the
     /// owner.
     owner: Option<Owner>,
@@ -69,6 +71,7 @@ impl Session {
     fn new(timeout: Duration, deadline: Time) -> Self {
         Self {
             timeout_ms: millis(timeout),
+            reported_ms: 0,
             owner: None,
             deadline,
             reporter: None,
@@ -84,6 +87,11 @@ impl Session {
 
     fn timeout(&self) -> Duration {
         Duration::from_millis(self.timeout_ms.into())
+    }
+
+    /// The longest timeout that the client may have.
+    fn longest_timeout(&self) -> Duration {
+        Duration::from_millis(self.timeout_ms.max(self.reported_ms).into())
     }
 
     /// The connection of this server that serves the session.
@@ -116,6 +124,14 @@ impl Session {
     }
 }
 
+/// A new leader's wait for [stragglers](crate::stragglers) to name sessions.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Unnamed {
+    pub since: Time,
+    /// The length of the wait, unless that is more than twice a session's timeout.
+    pub longest: Duration,
+}
+
 /// All sessions' deadlines.
 #[derive(Debug)]
 pub struct SessionClock {
@@ -125,6 +141,7 @@ pub struct SessionClock {
     /// Due sessions that have left the `deadlines` to let others pass, each with its deadline. Some may be heard or closed by now.
     aside: VecDeque<(Time, SessionId)>,
     pub(crate) sparing: Sparing,
+    pub(crate) unnamed: Option<Unnamed>,
 }
 
 impl SessionClock {
@@ -136,6 +153,7 @@ impl SessionClock {
             deadlines: Deadlines::default(),
             aside: VecDeque::new(),
             sparing: Sparing::default(),
+            unnamed: None,
         }
     }
 
@@ -159,7 +177,7 @@ impl SessionClock {
     ) -> Option<Option<ClientId>> {
         let entry = self.sessions.get_mut(&session).filter(|e| !e.closing)?;
         entry.timeout_ms = millis(timeout);
-        (entry.reporter, entry.other_reporter) = (None, None);
+        (entry.reporter, entry.other_reporter, entry.reported_ms) = (None, None, 0);
         (entry.asked_elsewhere, entry.is_inherited) = (false, false);
         let previous = entry.owner.replace(Owner::Client(client));
         self.heard(session, now);
@@ -182,7 +200,7 @@ impl SessionClock {
         let previous = self.client(session);
         let entry = self.sessions.get_mut(&session).filter(|e| !e.closing)?;
         entry.owner = Some(Owner::Learner(learner));
-        entry.other_reporter = None;
+        (entry.other_reporter, entry.reported_ms) = (None, 0);
         self.touch(session, timeout, link, now);
         Some(previous)
     }
@@ -238,8 +256,10 @@ impl SessionClock {
             entry.other_reporter = None;
         } else if entry.reporter.is_some_and(is_elsewhere) {
             entry.other_reporter = Some(link);
+            entry.reported_ms = entry.reported_ms.max(millis(timeout));
         } else if is_here {
             entry.reporter = Some(link);
+            entry.reported_ms = entry.reported_ms.max(millis(timeout));
         } else {
             (entry.timeout_ms, entry.reporter) = (millis(timeout), Some(link));
         }
@@ -385,7 +405,7 @@ impl SessionClock {
     pub(crate) fn allow_for_lost_report(&mut self, link: LinkId, last: Time) {
         let tick = self.tick;
         for (id, entry) in &mut self.sessions {
-            let timeout = entry.timeout();
+            let timeout = entry.longest_timeout();
             let earned = entry
                 .deadline
                 .before(Duration::from_millis(entry.spared_ms.into()));
@@ -543,7 +563,11 @@ impl SessionClock {
         else {
             return;
         };
-        let timeout = entry.timeout();
+        let timeout = entry.longest_timeout();
+        if let (None, None, Some(wait)) = (entry.owner, entry.reporter, self.unnamed) {
+            let end = wait.since + wait.longest.min(timeout * 2);
+            return self.put_off(session, end.min(now + self.tick / 2));
+        }
         let is_late = |last: &Time| now - *last > self.tick && now - *last < timeout * 2;
         let is_awaited = |link: &LinkId| reports.get(link).is_some_and(is_late);
         // Two learners that are late in turns would keep the session for ever.

@@ -1,40 +1,26 @@
-//! Opening and resuming sessions, and the node's timers. Source: `ZooKeeperServer`, `LearnerSessionTracker`,
+//! Opening sessions, ends of their connections, and the node's timers. Source: `ZooKeeperServer`, `LearnerSessionTracker`,
 //! `LeaderSessionTracker`.
 //!
-//! Only the leader lets sessions expire, by what it hears itself and what learners report. A
-//! learner asks it whether a session that a client resumes is still open.
+//! Only the leader lets sessions expire, by what it hears itself and what learners report.
 
 use crate::clients::Clients;
 use crate::connection::{ClientId, CloseReason, Connect};
 use crate::effort::{self, Weighing};
-use crate::forwarding::{Kind, Waiting, sync_request};
+use crate::forwarding::{Kind, Waiting};
 use crate::node::Node;
 use crate::output::Service;
 use crate::request::{Asker, Request};
-use crate::session_clock::{Hearing, Owner};
+use crate::session_clock::Hearing;
 use crate::signs::Sign;
 use crate::time::{Now, Time};
 use crate::watches::Watches;
 use core::time::Duration;
-use grevy_proto::quorum::{Packet, UNREAD};
 use grevy_proto::{Encode, OpCode, ServerId, SessionId};
 use grevy_tree::Tree;
 use grevy_zab::LinkId;
 
 /// The bits of a session's id below the server's number.
 pub(crate) const LOW: i64 = (1 << 56) - 1;
-
-/// A client that resumes a session at a learner.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Resuming {
-    pub ask: Connect,
-    /// The beginning of the wait.
-    pub since: Time,
-    /// Whether the leader has confirmed that the session is open.
-    pub is_open: bool,
-    /// Whether everything that the session asked for before is applied here.
-    pub is_caught_up: bool,
-}
 
 impl Node {
     /// Opens or resumes a session for a client.
@@ -75,51 +61,6 @@ impl Node {
         }
     }
 
-    fn resume(&mut self, now: Now, clients: &impl Clients, ask: Connect) {
-        // Between servers, the numbers from `UNREAD` to -1 stand for no session.
-        if (UNREAD.0..0).contains(&ask.session.0) {
-            clients.with(ask.client, |c| c.session_refused(ask.session));
-            return;
-        }
-        if clients.drops_stale(ask.client) {
-            return self.hear_stale(now, ask);
-        }
-        // The session's present connection ends first, as in ZooKeeper.
-        self.cut_off_present(clients, ask.session);
-        if !ask.password_matches {
-            clients.with(ask.client, |c| c.session_refused(ask.session));
-            return;
-        }
-        if self.local.clock.knows(ask.session) {
-            return self.resume_local(now, clients, ask);
-        }
-        if self.decides_writes() {
-            let attached = self
-                .clock
-                .attach(ask.session, ask.client, ask.timeout, now.time)
-                .is_some();
-            clients.with(ask.client, |c| match attached {
-                true => drop(c.session_opened(ask.session, now.time)),
-                false => c.session_refused(ask.session),
-            });
-            return;
-        }
-        self.resume_later(now.time, ask, false);
-    }
-
-    /// Takes a handshake whose client has given up only as a sign of life. The client may have another connection by now,
-    /// and must not lose its session there.
-    fn hear_stale(&mut self, now: Now, ask: Connect) {
-        if !ask.password_matches {
-            return;
-        }
-        self.clock.heard(ask.session, now.time);
-        if !self.peer.leads() && !self.is_surely_local(ask.session) {
-            self.also_heard
-                .push(Sign::new(ask.session, ask.timeout, now.time));
-        }
-    }
-
     /// Cuts off the connection that serves the session here, if there is one.
     pub(crate) fn cut_off_present(&mut self, clients: &impl Clients, session: SessionId) {
         if let Some(client) = self.serving(session) {
@@ -137,181 +78,10 @@ impl Node {
         self.client_closed(client, Some(session), heard.unwrap_or_default());
     }
 
-    /// Resumes the session after the leader confirms it and this server has caught up. `is_open`:
-    /// the leader need not be asked.
-    pub(crate) fn resume_later(&mut self, now: Time, ask: Connect, is_open: bool) {
-        let resuming = Resuming {
-            ask,
-            since: now,
-            is_open,
-            is_caught_up: false,
-        };
-        self.ask_leader(&resuming);
-        self.resuming.entry(ask.session).or_default().push(resuming);
-    }
-
-    /// Asks the leader everything that must be known before a session goes on here.
-    ///
-    /// Transactions are matched to requests by session and request number, and a client may restart
-    /// its numbers on each connection. So all earlier requests of the session, here or at another
-    /// server, must be over first.
-    fn ask_leader(&mut self, resuming: &Resuming) {
-        let Connect {
-            client,
-            session,
-            timeout,
-            ..
-        } = resuming.ask;
-        if self.service == Service::Open
-            && let Some(link) = self.peer.leader_link()
-        {
-            if !resuming.is_open {
-                let timeout = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
-                self.revalidations.push_own(session, timeout);
-                let packet = Packet::Revalidate { session, timeout };
-                self.peer.send(link, packet);
-            }
-            self.forwarding.push_resuming(session, client);
-            self.peer.send(link, sync_request(session));
-        }
-    }
-
-    /// Asks the new leader about the sessions that clients want to resume.
-    pub(crate) fn resume_again(&mut self, now: Now, clients: &impl Clients) {
-        for (_, resuming) in core::mem::take(&mut self.resuming) {
-            for Resuming { ask, .. } in resuming {
-                self.resume(now, clients, ask);
-            }
-        }
-    }
-
-    /// Handles the leader's answer whether a session is open. Answers come in the order of the
-    /// questions.
-    pub(crate) fn revalidated(
-        &mut self,
-        now: Now,
-        clients: &impl Clients,
-        session: SessionId,
-        valid: bool,
-    ) {
-        let Some(resuming) = self.resuming.get_mut(&session) else {
-            return;
-        };
-        let Some(at) = resuming.iter().position(|resuming| !resuming.is_open) else {
-            return;
-        };
-        let valid = valid || self.local.clock.knows(session);
-        resuming[at].is_open = valid;
-        let Resuming { ask, .. } = resuming[at];
-        if !valid {
-            self.take_resuming(session, at);
-            clients.with(ask.client, |c| c.session_refused(session));
-            return;
-        }
-        self.try_resume(now, clients, session, at);
-    }
-
-    /// Notes that everything is applied that the session asked for before `client` came.
-    pub(crate) fn caught_up(
-        &mut self,
-        now: Now,
-        clients: &impl Clients,
-        session: SessionId,
-        client: ClientId,
-    ) {
-        let Some(resuming) = self.resuming.get_mut(&session) else {
-            return;
-        };
-        let is_meant = |resuming: &Resuming| resuming.ask.client == client;
-        if let Some(at) = resuming.iter().position(is_meant) {
-            resuming[at].is_caught_up = true;
-            self.try_resume(now, clients, session, at);
-        }
-    }
-
-    /// Resumes the session, if the leader has confirmed it and this server has caught up.
-    fn try_resume(&mut self, now: Now, clients: &impl Clients, session: SessionId, at: usize) {
-        let Some(resuming) = self.resuming.get(&session).and_then(|all| all.get(at)) else {
-            return;
-        };
-        let Resuming {
-            ask,
-            is_open: true,
-            is_caught_up: true,
-            ..
-        } = *resuming
-        else {
-            return;
-        };
-        self.take_resuming(session, at);
-        self.end_doubt(session);
-        if !self.revalidations.is_here(session) {
-            // The session has gone on to an observer behind this server.
-            clients.with(ask.client, |c| c.close(CloseReason::SessionMoved(session)));
-            return;
-        }
-        self.cut_off_present(clients, session);
-        let clock = match self.local.clock.knows(session) {
-            true => &mut self.local.clock,
-            false => &mut self.clock,
-        };
-        // The session may have ended meanwhile, or the leader may have refused its upgrade.
-        let is_open = clock.knows(session);
-        let opened = clients.with(ask.client, |c| match is_open {
-            true => c.session_opened(session, now.time),
-            false => {
-                c.session_refused(session);
-                false
-            }
-        });
-        if opened == Some(true) {
-            clock.attach(session, ask.client, ask.timeout, now.time);
-        }
-    }
-
-    fn take_resuming(&mut self, session: SessionId, at: usize) {
-        if let Some(resuming) = self.resuming.get_mut(&session) {
-            resuming.remove(at);
-            if resuming.is_empty() {
-                self.resuming.remove(&session);
-            }
-        }
-    }
-
     /// Returns the server behind a connection. An unnamed one gets a number that no server has.
     pub(crate) fn learner(&self, link: LinkId) -> ServerId {
         let unnamed = ServerId(-1 - i64::from(link.0));
         self.peer.learner(link).unwrap_or(unnamed)
-    }
-
-    /// Answers a learner's question whether a session is open. If so, the session belongs to it
-    /// now.
-    pub(crate) fn revalidate(
-        &mut self,
-        now: Now,
-        clients: &impl Clients,
-        link: LinkId,
-        session: SessionId,
-        timeout: i32,
-    ) {
-        let timeout = crate::node::millis(timeout);
-        let learner = self.learner(link);
-        self.reports.entry(link).or_insert(now.time);
-        let home = self.clock.owner(session);
-        if home.is_some_and(|home| home != Owner::Learner(learner)) {
-            self.java_requests.came_back(link, session);
-        }
-        let moved = self
-            .clock
-            .move_to(session, learner, link, timeout, now.time);
-        if let Some(Some(previous)) = moved {
-            clients.with(previous, |c| c.close(CloseReason::SessionMoved(session)));
-        }
-        let valid = moved.is_some() || self.java_requests.opens(link, session);
-        // This leader may have dropped the session's upgrade. The learner asks the successor again.
-        if !self.peer.hands_over() {
-            self.peer.send(link, Packet::Revalidated { session, valid });
-        }
     }
 
     /// Returns a new session id: the server's number and a counter. The counter begins at random,

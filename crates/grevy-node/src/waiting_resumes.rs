@@ -6,7 +6,7 @@ use crate::clients::Clients;
 use crate::connection::CloseReason;
 use crate::node::Node;
 use crate::output::Service;
-use crate::sessions::Resuming;
+use crate::resuming::Resuming;
 use crate::signs::Sign;
 use crate::time::Time;
 use alloc::vec::Vec;

@@ -139,13 +139,19 @@ impl Node {
 
     /// Starts a sync for a client of this leader.
     pub(crate) fn sync(&mut self, client: ClientId, path: Box<str>) {
-        self.peer.sync(None);
-        self.syncs += 1;
+        let number = self.begin_sync();
         self.queue.push_back(Queued::Sync {
             client,
             path,
-            number: self.syncs,
+            number,
         });
+    }
+
+    /// Asks a quorum to confirm this leader. Returns the number of released syncs at which the answer has come.
+    pub(crate) fn begin_sync(&mut self) -> u64 {
+        self.peer.sync(None);
+        self.syncs += 1;
+        self.syncs
     }
 
     /// Sends a request to the leader, now or when there is one. Refuses undecodable requests here,

@@ -144,6 +144,28 @@ fn a_session_that_two_learners_report_waits_for_either() {
 }
 
 #[test]
+fn a_half_open_connection_with_a_shorter_timeout_does_not_shorten_the_wait_for_a_report() {
+    let (old, new) = (Duration::from_millis(250), Duration::from_secs(1));
+    let home = LinkId(6);
+    let reports = BTreeMap::from([(LINK, ms(3000)), (home, ms(1000))]);
+    for is_at_leader in [false, true] {
+        let mut clock = clock();
+        if is_at_leader {
+            clock.attach(S, C, old, ms(1000));
+            clock.restart([(S, old)].into_iter(), ms(1000));
+        } else {
+            clock.reported(S, old, LINK, ms(1000), &reports);
+        }
+        clock.reported(S, new, home, ms(1000), &reports);
+        let is_due = [2100, 3000].map(|now| {
+            clock.await_report(S, ms(now), &reports);
+            clock.is_due(S, ms(now))
+        });
+        assert_eq!(is_due, [false, true], "{is_at_leader}");
+    }
+}
+
+#[test]
 fn a_session_ends_although_its_two_learners_are_late_in_turns() {
     let (mut clock, other) = (clock(), LinkId(6));
     let mut reports = BTreeMap::from([(LINK, ms(1000)), (other, ms(1000))]);

@@ -7,7 +7,7 @@ use grevy_proto::quorum::{ECHO, Packet};
 use grevy_proto::{OpCode, SessionId};
 
 /// Opens a session with a timeout of so many ticks.
-fn open(cluster: &mut Cluster, at: usize, ticks: u32) -> (ClientId, SessionId) {
+pub fn open(cluster: &mut Cluster, at: usize, ticks: u32) -> (ClientId, SessionId) {
     let timeout = (TICK * ticks).as_millis() as i32;
     let client = cluster.ask_with_timeout(at, SessionId::NONE, false, timeout);
     cluster.finish_all();
@@ -15,7 +15,7 @@ fn open(cluster: &mut Cluster, at: usize, ticks: u32) -> (ClientId, SessionId) {
 }
 
 /// Sends pings for so many ticks. Returns whether the connection has lasted.
-fn lasts(cluster: &mut Cluster, at: usize, client: ClientId, ticks: u32) -> bool {
+pub fn lasts(cluster: &mut Cluster, at: usize, client: ClientId, ticks: u32) -> bool {
     let end = cluster.now.time + TICK * ticks;
     while cluster.now.time < end && cluster.closing(at, client).is_none() {
         cluster.request(at, client, OpCode::Ping, &[]);

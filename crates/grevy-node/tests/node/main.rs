@@ -38,6 +38,7 @@ mod screening;
 mod sessions;
 mod slow_watchers;
 mod stopping;
+mod stragglers;
 mod stuck_disks;
 mod successor;
 mod turns;

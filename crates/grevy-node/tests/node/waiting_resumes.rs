@@ -2,7 +2,7 @@
 
 use crate::cluster::{Cluster, TICK};
 use crate::turns::{OBSERVER, open, started};
-use grevy_node::ClientId;
+use grevy_node::{ClientId, CloseReason};
 use grevy_proto::SessionId;
 
 /// The timeout of the sessions, in ms: two ticks.
@@ -160,4 +160,37 @@ fn many_local_sessions_last_while_their_handshakes_wait_and_silent_ones_among_th
         .filter(|it| cluster.closing(at, **it).is_none());
     let open: Vec<_> = open.filter_map(|it| cluster.session(at, *it)).collect();
     assert!(open.iter().eq(resumed));
+}
+
+#[test]
+fn a_session_is_refused_only_after_a_quorum_has_confirmed_the_leader() {
+    let unknown = SessionId(4711);
+    for leads in [false, true] {
+        let (mut cluster, [leader, one, other]) = started(|it| it.sync_limit = 60);
+        let at = if leads { leader } else { OBSERVER };
+        cluster.held_up.extend([(one, leader), (other, leader)]);
+        let client = cluster.resume(at, unknown);
+        cluster.run_for(TICK);
+        assert!(cluster.output(at, client).is_empty(), "{leads}");
+        cluster.held_up.clear();
+        cluster.finish_all();
+        let refused = CloseReason::SessionRefused(unknown);
+        assert_eq!(cluster.closing(at, client), Some(refused), "{leads}");
+    }
+}
+
+#[test]
+fn a_leader_that_is_replaced_refuses_no_session_whose_end_it_has_only_proposed() {
+    let (mut cluster, [old, one, other]) = started(|it| it.sync_limit = 60);
+    let session = left_session(&mut cluster, old);
+    cluster.run_for(2 * TICK - TICK / 8);
+    cluster.held_up.extend([(old, one), (old, other)]);
+    cluster.run_for(TICK + TICK / 4);
+    let client = cluster.resume(old, session);
+    cluster.isolate(old, true);
+    cluster.run_for(TICK);
+    assert!(cluster.output(old, client).is_empty());
+    let again = cluster.resume(one, session);
+    cluster.finish_all();
+    assert_eq!(cluster.session(one, again), Some(session));
 }
