@@ -2,8 +2,8 @@
 
 use crate::disk::{Disk, DiskError, OpenMode};
 use crate::log::NEXT;
-use crate::names;
 use crate::store::Dirs;
+use crate::{names, snapshot};
 use std::path::Path;
 
 /// The file that is written for the check, in the directories of the logs and of the snapshots.
@@ -12,17 +12,25 @@ pub(crate) const PROBE: &str = "grevy.room";
 const ROOM: usize = 1 << 20;
 
 /// Checks whether a server with these directories could write again: writes durably, and cleans up. If
-/// the disk is full, deletes the log that was prepared ahead. An open log can do without that.
+/// the disk is full, deletes the log that was prepared ahead, and unfinished snapshots. An open log can do without these.
 ///
 /// # Errors
 /// The reason why it could not.
 pub fn check(disk: &dyn Disk, dirs: &Dirs) -> Result<(), DiskError> {
     match try_all(disk, dirs) {
-        Err(error) if error.is_full() && disk.remove(&dirs.logs().join(NEXT)).is_ok() => {
-            try_all(disk, dirs)
-        }
+        Err(error) if error.is_full() && remove_spare(disk, dirs) => try_all(disk, dirs),
         checked => checked,
     }
+}
+
+/// Deletes the files that no start needs. Returns whether there were any.
+fn remove_spare(disk: &dyn Disk, dirs: &Dirs) -> bool {
+    let dir = dirs.snapshots();
+    let names = disk.list(&dir).unwrap_or_default();
+    let unfinished = names.iter().filter(|name| snapshot::is_leftover(name));
+    let spare = unfinished.map(|name| dir.join(name));
+    let spare = spare.chain([dirs.logs().join(NEXT)]);
+    spare.filter(|path| disk.remove(path).is_ok()).count() > 0
 }
 
 fn try_all(disk: &dyn Disk, dirs: &Dirs) -> Result<(), DiskError> {
@@ -101,6 +109,16 @@ mod tests {
         disk.set_capacity(Some(ROOM as u64));
         check(&disk, &dirs).unwrap();
         assert!(disk.files().is_empty());
+    }
+
+    #[test]
+    fn a_snapshot_that_was_never_installed_does_not_keep_a_disk_full() {
+        let (disk, dirs) = scene();
+        disk.put(dirs.snapshots().join("grevy.snapshot.received.1"), &[0; 9]);
+        disk.put(dirs.snapshots().join("snapshot.1"), &[0; 9]);
+        disk.set_capacity(Some(ROOM as u64 + 9));
+        check(&disk, &dirs).unwrap();
+        assert_eq!(disk.list(&dirs.snapshots()).unwrap(), ["snapshot.1"]);
     }
 
     #[test]

@@ -165,8 +165,7 @@ impl Store {
             held: Arc::new(Mutex::new(held)),
             begun: Arc::default(),
         };
-        let (mut log, epochs, mut recovered) = store.recover(visitor)?;
-        log.bookmarks = store.bookmarks.clone();
+        let (log, epochs, mut recovered) = store.recover(visitor)?;
         if let recovery::Start::History {
             snapshot: Some((path, _, info)),
             ..
@@ -241,8 +240,9 @@ impl Store {
             options: &options,
         };
         let recovered = recovery::recover(&recovery, visitor);
-        let (log, mut epochs, mut recovered) =
+        let (mut log, mut epochs, mut recovered) =
             recovered.map_err(|error| error.despite(&used, waived::path(&dir)))?;
+        log.bookmarks = self.bookmarks.clone();
         recovered.notes.extend(Note::of_used(&used));
         waived::note(&*self.disk, &dir, self.options.clone())?;
         // A first promise removes the files, so these are newer than all promises.

@@ -3,7 +3,7 @@
 use super::{copies, options, purging, replaced};
 use crate::config::Config;
 use grevy_storage::purge::purge_stopped;
-use grevy_storage::{Dirs, Disk, DiskError, RealDisk, room};
+use grevy_storage::{Dirs, Disk, DiskError, RealDisk, Store, room};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,15 +36,28 @@ pub async fn has_room(config: Config) {
 /// `may_be_missing`: before the first start, the directories need not exist. Later, a missing
 /// directory means that the disk is missing.
 pub async fn takes_writes(disk: Arc<dyn Disk>, dirs: Dirs, may_be_missing: bool, purge: Purge) {
+    wait_until(move || match check(&*disk, &dirs, &*purge) {
+        Ok(()) => true,
+        Err(error) => may_be_missing && error.is_not_found(),
+    })
+    .await;
+}
+
+/// Like [`takes_writes`], for a server that has run. Creates directories again that somebody has deleted to make room.
+pub(super) async fn store_takes_writes(store: Store, purge: Purge) {
+    wait_until(move || {
+        let checked = || check(&**store.disk(), store.dirs(), &*purge);
+        store.restore_dirs().and_then(|()| checked()).is_ok()
+    })
+    .await;
+}
+
+async fn wait_until(is_ready: impl Fn() -> bool + Clone + Send + 'static) {
     loop {
         tokio::time::sleep(INTERVAL).await;
-        let (disk, dirs, purge) = (disk.clone(), dirs.clone(), purge.clone());
         // A disk may hang, so a separate thread waits for it.
-        let checked = tokio::task::spawn_blocking(move || check(&*disk, &dirs, &*purge)).await;
-        match checked {
-            Ok(Ok(())) => return,
-            Ok(Err(error)) if may_be_missing && error.is_not_found() => return,
-            Ok(Err(_)) | Err(_) => {}
+        if let Ok(true) = tokio::task::spawn_blocking(is_ready.clone()).await {
+            return;
         }
     }
 }

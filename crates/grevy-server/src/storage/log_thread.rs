@@ -103,7 +103,7 @@ impl From<RewriteError> for Failure {
 /// also deletes superseded files and copies of replaced data: the log needs the space.
 fn commit_patiently(shared: &Shared, log: &mut Log) -> Result<(), LogError> {
     let error = match log.commit() {
-        Err(LogError::Disk(error)) if error.is_full() => error,
+        Err(LogError::Disk(error)) if error.is_full() && !log.has_failed() => error,
         done => return done.map(drop),
     };
     warn!("{error}; trying again for a moment");
@@ -114,6 +114,7 @@ fn commit_patiently(shared: &Shared, log: &mut Log) -> Result<(), LogError> {
     let end = Instant::now() + shared.config.timing.tick;
     loop {
         match log.commit() {
+            Err(error) if log.has_failed() => return Err(error),
             Err(error) if error.is_full() && Instant::now() < end => {
                 std::thread::sleep(ROOM_INTERVAL);
             }
@@ -137,6 +138,7 @@ pub fn run(shared: &Arc<Shared>, mut files: Files, helpers: &mut Helpers) -> boo
     let mut unsynced_since: Option<Instant> = None;
     let mut are_many = false;
     let mut lookout = Lookout::default();
+    lookout.note(shared, &files);
     let (mut vigil, mut was_one) = (Vigil::default(), false);
     let mut began = Instant::now();
     loop {

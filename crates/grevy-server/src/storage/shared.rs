@@ -102,13 +102,11 @@ impl Shared {
             // The disk may fail again and again, and each restart would disturb the ensemble.
             tokio::time::sleep(disk_watch::SOON).await;
         }
-        let disk = self.store.disk().clone();
         let (store, config) = (self.store.clone(), self.config.clone());
         let purge = move || purging::make_room(&config.storage, |order| store.purge_by(order));
-        let dirs = self.store.dirs().clone();
         let purge = Arc::new(purge);
         loop {
-            disk_watch::takes_writes(disk.clone(), dirs.clone(), false, purge.clone()).await;
+            disk_watch::store_takes_writes(self.store.clone(), purge.clone()).await;
             // Somebody may have made room by deleting what the next start needs. Until that is written,
             // it is in this process only.
             let shared = self.clone();

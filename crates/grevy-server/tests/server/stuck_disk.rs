@@ -1,6 +1,6 @@
 //! Tests with a disk that hangs while the server stops, and with one that was full.
 
-use crate::client::Client;
+use crate::client::{Client, connect_frame, wait_for_end};
 use crate::test_server::{PATIENCE, TestServer};
 use grevy_node::CloseReason;
 use grevy_proto::ErrorCode;
@@ -8,12 +8,13 @@ use grevy_server::config::{self, Arguments, OnDisk};
 use grevy_server::server::{Server, StartError};
 use grevy_server::storage::deleted;
 use grevy_server::storage::log_queue::LogItem;
-use grevy_storage::disk::{Lock, OpenMode};
+use grevy_server::storage::shared::Shared;
+use grevy_storage::disk::{DirWatch, Lock, OpenMode};
 use grevy_storage::{Disk, DiskError, DiskOp, File, RealDisk};
 use std::fs;
 use std::io;
 use std::io::Write as _;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
@@ -133,6 +134,10 @@ impl Disk for Gated {
     fn lock(&self, dir: &Path) -> Result<Lock, DiskError> {
         RealDisk.lock(dir)
     }
+
+    fn watch_dir(&self, dir: &Path) -> Result<DirWatch, DiskError> {
+        RealDisk.watch_dir(dir)
+    }
 }
 
 impl File for GatedFile {
@@ -175,9 +180,13 @@ fn start(file: &Path, disk: impl Disk + 'static) -> Result<Server, StartError> {
 
 /// Starts a server on the files of one that is about to let go of them.
 fn start_again(file: &Path) -> Server {
+    start_again_on(file, || RealDisk)
+}
+
+fn start_again_on<D: Disk + 'static>(file: &Path, disk: impl Fn() -> D) -> Server {
     let end = Instant::now() + PATIENCE;
     loop {
-        match start(file, RealDisk) {
+        match start(file, disk()) {
             Ok(server) => return server,
             Err(error) => assert!(Instant::now() < end, "{error}"),
         }
@@ -326,6 +335,59 @@ fn an_older_log_that_is_deleted_after_a_failure_is_written_anew() {
 }
 
 #[test]
+fn a_directory_that_is_deleted_after_a_failure_is_written_anew_before_the_restart() {
+    let file = configure("server-failed-without-directory");
+    let gate = Arc::new(Gate::default());
+    let server = start(&file, Gated(gate.clone())).expect("the server starts");
+    let storage = server.parts().storage.clone();
+    let running = Running::new(server);
+    let mut client = Client::connect(running.address);
+    client.create("/acknowledged", b"x", 0);
+    gate.fill(|_| true);
+    let write = Client::set_frame("/acknowledged", b"y");
+    client.stream.write_all(&write).expect("it is sent");
+    client.wait_for_end();
+    let data = file.with_file_name("data/version-2");
+    fs::remove_dir_all(&data).expect("it is there");
+    gate.fill(|_| false);
+    assert!(has_returned(&storage));
+    assert!(data.exists());
+    running.end();
+    drop(storage);
+    let running = Running::new(start_again(&file));
+    let found = Client::connect(running.address).get("/acknowledged");
+    assert_eq!(found, ErrorCode::Ok);
+    assert!(running.end());
+}
+
+#[test]
+fn a_log_that_is_deleted_after_the_first_write_of_a_run_has_failed_is_written_anew() {
+    let file = configure("server-failed-at-once");
+    let running = Running::new(start(&file, RealDisk).expect("the server starts"));
+    let mut client = Client::connect(running.address);
+    client.create("/acknowledged", b"x", 0);
+    assert!(running.end());
+    let gate = Arc::new(Gate::default());
+    let server = start_again_on(&file, || Gated(gate.clone()));
+    let storage = server.parts().storage.clone();
+    gate.fill(|_| true);
+    let running = Running::new(server);
+    let mut stream = TcpStream::connect(running.address).expect("the port is open");
+    stream
+        .write_all(&connect_frame(PATIENCE))
+        .expect("it is sent");
+    wait_for_end(stream);
+    fs::remove_file(file.with_file_name("data/version-2/log.1")).expect("it is there");
+    gate.fill(|_| false);
+    running.end();
+    drop(storage);
+    let running = Running::new(start_again(&file));
+    let found = Client::connect(running.address).get("/acknowledged");
+    assert_eq!(found, ErrorCode::Ok);
+    assert!(running.end());
+}
+
+#[test]
 fn files_that_are_deleted_right_before_a_reload_are_written_anew() {
     let deletions: [&[&str]; 4] = [
         &["log."],
@@ -357,25 +419,47 @@ fn files_that_are_deleted_right_before_a_reload_are_written_anew() {
     }
 }
 
+/// Makes three copies of replaced data. Returns their logs: those of the newest, the oldest and the middle one.
+fn set_three_aside(file: &Path) -> [PathBuf; 3] {
+    [("1", "since.7"), ("2", "since.5"), ("3", "since.6")].map(|(copy, since)| {
+        let copy = file.with_file_name("data/set-aside").join(copy);
+        let log = copy.join("version-2/log.1");
+        fs::create_dir_all(copy.join("version-2")).expect("a folder for a copy");
+        fs::write(&log, "a log").expect("a file in the copy");
+        fs::write(copy.join(since), "").expect("the time of the copy");
+        log
+    })
+}
+
 #[test]
-fn copies_of_replaced_data_make_room_on_a_full_disk() {
-    let file = configure("server-full-of-copies");
-    let copies = file.with_file_name("data").join("set-aside");
-    let log = |copy: &str| copies.join(copy).join("version-2/log.1");
-    for (copy, since) in [("1", "since.7"), ("2", "since.5"), ("3", "since.6")] {
-        fs::create_dir_all(copies.join(copy).join("version-2")).expect("a folder for a copy");
-        fs::write(log(copy), "a log").expect("a file in the copy");
-        fs::write(copies.join(copy).join(since), "").expect("the time of the copy");
-    }
+fn a_log_that_has_failed_for_good_deletes_no_copies_in_vain() {
+    let file = configure("server-failed-beside-copies");
+    let logs = set_three_aside(&file);
     let gate = Arc::new(Gate::default());
     let server = start(&file, Gated(gate.clone())).expect("the server starts");
     let running = Running::new(server);
     let mut client = Client::connect(running.address);
-    let ballast = log("3");
+    gate.fill(|path| path.ends_with("grevy.durable"));
+    let write = Client::set_frame("/", b"y");
+    client.stream.write_all(&write).expect("it is sent");
+    client.wait_for_end();
+    assert_eq!(logs.map(|log| log.exists()), [true; 3]);
+    running.end();
+}
+
+#[test]
+fn copies_of_replaced_data_make_room_on_a_full_disk() {
+    let file = configure("server-full-of-copies");
+    let logs = set_three_aside(&file);
+    let gate = Arc::new(Gate::default());
+    let server = start(&file, Gated(gate.clone())).expect("the server starts");
+    let running = Running::new(server);
+    let mut client = Client::connect(running.address);
+    let ballast = logs[2].clone();
     gate.fill(move |_| ballast.exists());
     client.create("/acknowledged", b"x", 0);
     assert_eq!(client.get("/acknowledged"), ErrorCode::Ok);
-    let left = ["1", "2", "3"].map(|copy| log(copy).exists());
+    let left = logs.map(|log| log.exists());
     assert_eq!(left, [true, false, false], "the oldest copies go first");
     assert!(running.end());
 }
@@ -384,13 +468,18 @@ fn copies_of_replaced_data_make_room_on_a_full_disk() {
 fn a_disk_that_takes_writes_again_is_noticed() {
     let server = TestServer::new("full-disk", "");
     server.parts.storage.filled("the disk was full".to_owned());
+    assert!(has_returned(&server.parts.storage));
+}
+
+/// Waits until a server whose storage has failed could start again. Returns whether that came in time.
+fn has_returned(storage: &Arc<Shared>) -> bool {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .expect("a runtime");
-    let returned = runtime
-        .block_on(async { tokio::time::timeout(PATIENCE, server.parts.storage.returned()).await });
-    assert!(returned.is_ok());
+    let returned =
+        runtime.block_on(async { tokio::time::timeout(PATIENCE, storage.returned()).await });
+    returned.is_ok()
 }
 
 /// Such a client sends its next request at once, and would lose it with the connection.

@@ -570,6 +570,11 @@ impl Log {
         })
     }
 
+    /// Whether every further commit fails, however much room the disk gets. A failed sync cannot be repeated.
+    pub fn has_failed(&self) -> bool {
+        self.failed.is_some()
+    }
+
     /// The file that is being written, by the zxid in its name.
     pub fn newest(&self) -> Option<Zxid> {
         self.active.as_ref().map(|active| active.name)
