@@ -10,7 +10,8 @@ use super::unsent::{round_trip, unsent};
 use crate::sockets::limit_output;
 use grevy_node::{ClientId, Time};
 use parking_lot::Mutex;
-use socket2::SockRef;
+use socket2::{SockRef, Socket};
+use std::net::Shutdown;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -35,6 +36,26 @@ const AFTER_END: Duration = Duration::from_secs(120);
 /// Replaces [`AFTER_END`] if the output is incomplete anyway.
 const AFTER_CUT: Duration = Duration::from_secs(10);
 
+/// Most sockets of ended connections that stay open to show when their output has left. Each takes a file descriptor.
+const MOST_OPEN: usize = 16;
+
+/// The loan of an ended connection.
+#[derive(Debug)]
+struct Ended {
+    loan: u32,
+    /// The time by which the system has dropped the output.
+    due: Time,
+    socket: Option<Socket>,
+}
+
+impl Ended {
+    fn is_over(&self, now: Time) -> bool {
+        // A socket that its client has reset has no address, and holds nothing.
+        let is_empty = |it: &Socket| it.peer_addr().is_err() || unsent(it).unwrap_or(0) <= OWN;
+        self.due <= now || self.socket.as_ref().is_some_and(is_empty)
+    }
+}
+
 /// The room for all sockets.
 #[derive(Debug)]
 pub struct SocketMemory {
@@ -43,8 +64,7 @@ pub struct SocketMemory {
     /// Number of sockets whose buffers for input may grow.
     growing: AtomicUsize,
     borrowers: Mutex<Vec<ClientId>>,
-    /// Loans of ended connections, each with the time of its return.
-    ended: Mutex<Vec<(Time, u32)>>,
+    ended: Mutex<Vec<Ended>>,
 }
 
 impl SocketMemory {
@@ -71,9 +91,20 @@ impl SocketMemory {
         borrowers.retain(still_owes);
         self.borrowers.lock().append(&mut borrowers);
         let mut ended = self.ended.lock();
-        for (_, loan) in ended.extract_if(.., |(at, _)| *at <= now) {
+        for Ended { loan, .. } in ended.extract_if(.., |it| it.is_over(now)) {
             self.take_back(loan);
         }
+    }
+
+    /// Keeps a loan until the output has left the `socket`, or is `due` to be dropped.
+    fn keep(&self, loan: u32, due: Time, socket: Option<&TcpStream>) {
+        let mut ended = self.ended.lock();
+        let has_place = ended.iter().filter(|it| it.socket.is_some()).count() < MOST_OPEN;
+        let socket = socket.filter(|_| has_place);
+        let socket = socket.and_then(|it| SockRef::from(it).try_clone().ok());
+        // The stream must end for the client, although the socket stays open.
+        let socket = socket.filter(|it| it.shutdown(Shutdown::Write).is_ok());
+        ended.push(Ended { loan, due, socket });
     }
 
     fn take_back(&self, bytes: u32) {
@@ -189,9 +220,11 @@ impl Buffers {
         #[cfg(target_os = "linux")]
         let _ = SockRef::from(socket).set_tcp_user_timeout(Some(kept));
         if self.repay(all, socket) {
-            // A socket that its client has reset has no address, and holds nothing.
-            let due = socket.peer_addr().map_or(now, |_| now + kept);
-            all.ended.lock().push((due, std::mem::take(&mut self.loan)));
+            let loan = std::mem::take(&mut self.loan);
+            match ends_with_reset(socket) {
+                true => all.keep(loan, now, None),
+                false => all.keep(loan, now + kept, (!self.is_full).then_some(socket)),
+            }
         }
     }
 
@@ -206,6 +239,14 @@ impl Buffers {
         (self.loan, self.has_limit) = (loan, true);
         limit_output(socket, OWN + loan);
     }
+}
+
+/// Whether the client has reset the socket, or closing it will. A reset drops all output.
+fn ends_with_reset(socket: &TcpStream) -> bool {
+    let linger = SockRef::from(socket).linger();
+    socket.peer_addr().is_err()
+        || linger.is_ok_and(|it| it == Some(Duration::ZERO))
+        || rustix::io::ioctl_fionread(socket).is_ok_and(|unread| unread > 0)
 }
 
 /// Adds `more` to a sum unless the result exceeds `most`. Returns whether the sum has grown.
@@ -262,6 +303,36 @@ mod tests {
             all.lent() > 0
         });
         assert_eq!(is_lent, [true, false]);
+    }
+
+    #[tokio::test]
+    async fn an_ended_connection_gives_its_room_back_once_the_client_has_read() {
+        let (all, (mut reader, socket)) = (SocketMemory::within(4 << 20), pair().await);
+        let (mut buffers, taken) = offer(&all, &socket, 1 << 20);
+        buffers.end(&all, &socket, Time(0));
+        drop(socket);
+        assert_eq!(reader.read_to_end(&mut Vec::new()).await.unwrap(), taken);
+        // This brings the last acknowledgement.
+        reader.shutdown().await.unwrap();
+        all.collect(Time(0), |_| false);
+        assert_eq!(all.lent(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_the_server_resets_gives_its_room_back_at_once() {
+        for has_unread in [false, true] {
+            let (all, (mut client, socket)) = (SocketMemory::within(4 << 20), pair().await);
+            if has_unread {
+                client.write_all(&[0]).await.unwrap();
+                socket.readable().await.unwrap();
+            } else {
+                let linger = Some(Duration::ZERO);
+                SockRef::from(&socket).set_linger(linger).unwrap();
+            }
+            offer(&all, &socket, 1 << 20).0.end(&all, &socket, Time(0));
+            all.collect(Time(0), |_| false);
+            assert_eq!(all.lent(), 0, "{has_unread}");
+        }
     }
 
     #[tokio::test]

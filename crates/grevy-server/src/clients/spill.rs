@@ -57,7 +57,12 @@ impl Spill {
     /// Returns the number of bytes that the next [`Spill::push`] may have. The portion ends if the room is used up.
     pub fn reserve(&mut self, room: &SpillRoom) -> usize {
         if self.allowed > 0 && self.free() == 0 {
-            match add_within(&room.used, CHUNK, room.most) {
+            // The last quarter is kept for clients that have spilled little.
+            let most = match self.chunks.len() * CHUNK > 2 * PORTION {
+                true => room.most / 4 * 3,
+                false => room.most,
+            };
+            match add_within(&room.used, CHUNK, most) {
                 true => self.chunks.push_back(VecDeque::with_capacity(CHUNK)),
                 false => self.allowed = 0,
             }
@@ -135,6 +140,18 @@ mod tests {
         }
         assert!(back.into_iter().eq((0..251).cycle().take(400_000)));
         assert_eq!(room.used.load(Ordering::Relaxed), 0);
+    }
+
+    #[test]
+    fn a_slow_reader_leaves_room_for_another_client() {
+        let (room, bytes) = (SpillRoom::within(4 * PORTION), &mut std::iter::repeat(7));
+        let [mut slow, mut other] = [(); 2].map(|()| Spill::default());
+        for progress in 0..5 {
+            slow.allow(PORTION, Time(progress));
+            fill(&mut slow, &room, bytes);
+        }
+        other.allow(PORTION, Time(0));
+        assert_eq!(fill(&mut other, &room, bytes), PORTION);
     }
 
     /// Bytes that arrive late would count as a sign of life of a frozen client.

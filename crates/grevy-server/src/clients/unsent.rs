@@ -4,6 +4,7 @@
 //! that read 1 MB a second therefore seemed not to read at all. The same held for half of 1,000 clients that read 1 MB
 //! through one full link. Only the window that a client's system offers tells them from clients that do not read.
 
+use std::os::fd::AsFd;
 use std::time::Duration;
 use tokio::net::TcpStream;
 
@@ -24,7 +25,7 @@ const WINDOW: usize = 57;
     unsafe_code,
     reason = "nothing safe asks for this; see above for what it saves"
 )]
-pub fn unsent(socket: &TcpStream) -> Option<u32> {
+pub fn unsent(socket: &impl AsFd) -> Option<u32> {
     use rustix::ioctl::{Getter, Opcode, ioctl};
     /// From `sockios.h`.
     const SIOCOUTQ: Opcode = 0x5411;
@@ -38,7 +39,7 @@ pub fn unsent(socket: &TcpStream) -> Option<u32> {
     target_os = "linux",
     any(target_arch = "x86_64", target_arch = "aarch64")
 )))]
-pub fn unsent(_: &TcpStream) -> Option<u32> {
+pub fn unsent(_: &impl AsFd) -> Option<u32> {
     None
 }
 

@@ -30,6 +30,10 @@ fn next_header(stream: &mut impl Read) -> ReplyHeader {
 /// Creates `/long`, and runs `meanwhile` while its data has no room among the answers.
 fn without_room(server: &TestServer, meanwhile: impl FnOnce()) {
     Client::connect(server.address).create("/long", &vec![7; 500_000], 0);
+    with_full_backlog(server, meanwhile);
+}
+
+fn with_full_backlog(server: &TestServer, meanwhile: impl FnOnce()) {
     let backlog = &server.parts.serving.backlog;
     let mut others: Vec<_> = (0..100).map(|_| Held::default()).collect();
     others
@@ -107,6 +111,41 @@ fn a_short_read_waits_for_no_room_once_the_answers_before_it_have_left() {
         gate.set(false);
         let lens = [(); 3].map(|()| client.receive().len() / 10_000);
         assert_eq!(lens, [0, 6, 6]);
+    });
+}
+
+#[test]
+fn a_write_behind_reads_that_wait_for_room_leaves_its_own_room_to_others() {
+    let (server, gate) = TestServer::gated("write-behind-waiting-reads", "");
+    let clients = &server.parts.serving.clients;
+    let mut client = Client::connect(server.address);
+    let connection = clients.all().remove(0);
+    client.create("/a", &vec![7; 40_000], 0);
+    let long = Client::set_frame("/a", &vec![7; 1_000_000]);
+    let mut other = Client::connect(server.address).stream;
+    gate.set(true);
+    send(&mut other, &long);
+    server.wait_until(|| gate.has_held(), "the write waits for the disk");
+    clients.intake.reserve(1 << 30);
+    let gets = Client::get_frame("/a").repeat(20);
+    let requests = [Client::set_frame("/", b""), gets, long].concat();
+    send(&mut client.stream, &requests);
+    server.wait_until(|| clients.intake.waiting() == 1, "the last write waits");
+    gate.set(false);
+    let reads_wait = |has_output| {
+        let conn = &mut connection.wire().conn;
+        conn.has_waiting_reads() && conn.buffer().is_empty() != has_output
+    };
+    server.wait_until(|| reads_wait(true), "the socket is full");
+    std::thread::scope(|scope| {
+        with_full_backlog(&server, || {
+            scope.spawn(|| (0..22).for_each(|_| drop(client.receive())));
+            server.wait_until(|| reads_wait(false), "the reads wait for room");
+            clients.intake.give_back(1 << 30);
+            clients.let_in();
+            let is_free = || clients.intake.waiting() == 0 && clients.intake.bytes() == 0;
+            server.wait_until(is_free, "the room for writes is free");
+        });
     });
 }
 

@@ -26,8 +26,13 @@ impl Wire {
 impl Client {
     /// Whether reads wait for nothing but the task.
     pub(super) fn has_due_reads(&self, wire: &Wire) -> bool {
-        let is_in_line = wire.has_yielded && self.waits_for_room.load(Ordering::Acquire);
-        wire.conn.has_waiting_reads() && !is_in_line
+        wire.conn.has_waiting_reads() && !self.reads_await_room(wire)
+    }
+
+    /// Whether reads that have given up their room are in line for it again.
+    #[inline]
+    pub(super) fn reads_await_room(&self, wire: &Wire) -> bool {
+        wire.has_yielded && self.waits_for_room.load(Ordering::Acquire)
     }
 
     /// Whether the waiting reads have room for their answers. If not, the connection is in line.

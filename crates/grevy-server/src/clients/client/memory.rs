@@ -172,6 +172,17 @@ impl Client {
         }
     }
 
+    /// Gives up the pass and the room of the next write, which has to wait for earlier answers. A place in line stays.
+    /// Returns whether others may now be let in.
+    pub(super) fn release_write(&self, wire: &mut Wire) -> bool {
+        self.end_upload(wire);
+        let has_room = wire.has_joined() && !self.is_in_line();
+        if has_room {
+            self.leave_line(wire);
+        }
+        has_room
+    }
+
     /// Leaves the lines for writes, or gives back the room reserved for the next write.
     #[inline]
     pub fn leave_line(&self, wire: &mut Wire) {

@@ -355,6 +355,11 @@ impl Serve {
             if sent == Sent::Share {
                 return give_way(cx);
             }
+            if self.client.reads_await_room(&wire) && self.client.release_write(&mut wire) {
+                drop(wire);
+                self.client.shared.clients.let_in();
+                continue;
+            }
             let reason = wire.conn.closing().cloned();
             let left = Left {
                 events: sent == Sent::Some,
@@ -371,12 +376,7 @@ impl Serve {
                 if std::mem::take(&mut wire.room) > 0 {
                     self.client.account(&mut wire);
                 }
-                // A pass is not kept either.
-                self.client.end_upload(&mut wire);
-                let has_room = wire.has_joined() && !self.client.is_in_line();
-                if has_room {
-                    self.client.leave_line(&mut wire);
-                }
+                let has_room = self.client.release_write(&mut wire);
                 drop(wire);
                 if has_room {
                     // Others need not wait until this client reads.
