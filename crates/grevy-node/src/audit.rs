@@ -184,6 +184,10 @@ impl Audit {
             if self.asked.is_empty() && self.asked.capacity() > IDLE_ROOM {
                 self.asked = VecDeque::new();
             }
+            // The list may wait long in a queue, and mostly has one entry. Growing by itself, it would have room for four.
+            if self.answered.is_empty() {
+                self.answered.reserve_exact(1);
+            }
             if asked.is_long(reply) {
                 let (request, reply) = (asked, reply.into());
                 let multi = Box::new(LongMulti { request, reply });

@@ -20,10 +20,8 @@ use grevy_proto::{Decode, Zxid};
 use grevy_tree::hindsight::changes_of;
 use grevy_tree::watch::{WatchMode, WatchTable, WatcherId};
 
-/// Most bytes of events that one search keeps. Clients that missed the same event share it.
+/// Most bytes of events that one search keeps, by default. Clients that missed the same event share it.
 const ALL_EVENTS: usize = 32 << 20;
-/// The part of these bytes that only clients with few events get.
-const RESERVE: usize = ALL_EVENTS / 4;
 /// Bytes of an event's frame without the path.
 const FRAME: usize = 36;
 
@@ -65,6 +63,14 @@ pub struct Found {
     pub events: Option<Vec<Arc<PastEvent>>>,
 }
 
+impl Found {
+    /// Most bytes that the events take on the wire.
+    pub fn bytes(&self) -> usize {
+        let events = self.events.iter().flatten();
+        events.map(|event| event.path.len() + FRAME).sum()
+    }
+}
+
 /// One pass over the log for all clients that wait.
 pub struct Search {
     /// The questions, those that reach back farthest first. Their places are the watchers' ids.
@@ -78,6 +84,8 @@ pub struct Search {
     /// The last transaction that was taken.
     last: Option<Zxid>,
     room: usize,
+    /// The part of the room that only clients with few events get.
+    reserve: usize,
 }
 
 struct Seeker {
@@ -107,7 +115,12 @@ fn cost_of(path: &str, is_shared: bool) -> usize {
 
 impl Search {
     /// Begins a search for these questions. `hash_seed`: as for [`WatchTable::new`].
-    pub fn new(mut asks: Vec<Ask>, hash_seed: u64) -> Self {
+    pub fn new(asks: Vec<Ask>, hash_seed: u64) -> Self {
+        Self::within(ALL_EVENTS, asks, hash_seed)
+    }
+
+    /// Like [`Search::new`], with `room` for so many bytes of events.
+    pub fn within(room: usize, mut asks: Vec<Ask>, hash_seed: u64) -> Self {
         asks.sort_by_key(|ask| ask.since);
         let seekers = asks.into_iter().map(|ask| Seeker {
             ask,
@@ -120,7 +133,8 @@ impl Search {
             watches: WatchTable::new(hash_seed),
             ends: BTreeSet::new(),
             last: None,
-            room: ALL_EVENTS,
+            room,
+            reserve: room / 4,
         }
     }
 
@@ -175,9 +189,10 @@ impl Search {
             seekers,
             watches,
             room,
+            reserve,
             ..
         } = self;
-        let (share, mut failed) = (RESERVE / seekers.len(), Vec::new());
+        let (share, mut failed) = (*reserve / seekers.len(), Vec::new());
         changes_of(&txn, &mut |kind, path| {
             let mut shared: Option<Arc<PastEvent>> = None;
             watches.trigger(kind, path, &mut |watcher, kind, path| {
@@ -192,7 +207,7 @@ impl Search {
                 let known = shared.as_ref().filter(is_same).cloned();
                 let cost = cost_of(path, known.is_some());
                 seeker.spent += cost;
-                let reserved = if seeker.spent > share { RESERVE } else { 0 };
+                let reserved = if seeker.spent > share { *reserve } else { 0 };
                 if len > seeker.ask.room || cost + reserved > *room {
                     *room += seeker.give_up();
                     failed.push(watcher);

@@ -109,6 +109,16 @@ impl Budget {
         self.part(32).min(64 * MIB)
     }
 
+    /// Events that one search for missed ones keeps.
+    pub(crate) fn missed_events(self) -> usize {
+        self.part(32).min(32 * MIB)
+    }
+
+    /// Lines of the audit log that wait to be written.
+    pub(crate) fn audit(self) -> usize {
+        self.part(32).min(32 * MIB)
+    }
+
     /// Unsent reports of the admin server, for each kind.
     pub(crate) fn reports(self) -> usize {
         self.part(32).min(32 * MIB)

@@ -66,6 +66,11 @@ impl Hindsight {
         }
     }
 
+    /// Bytes of the notes and their lists. Znodes may still use some of these lists.
+    pub fn memory(&self) -> usize {
+        self.notes.capacity() * size_of::<Note>() + self.list_bytes
+    }
+
     /// Whether everything is known about the changes after `zxid`.
     pub fn reaches(&self, zxid: Zxid) -> bool {
         zxid >= self.since

@@ -78,6 +78,11 @@ impl AuditLog {
         }
     }
 
+    /// Bytes of the lines that wait to be written.
+    pub(crate) fn memory(&self) -> usize {
+        self.queue.read().as_ref().map_or(0, Queue::memory)
+    }
+
     /// Writes that the server has started.
     pub fn started(&self) {
         self.write(vec![Item::Line(Event::Server {

@@ -2,6 +2,7 @@
 //! disk or for a slow reader of the log.
 
 use super::line::Event;
+use crate::budget::Budget;
 use grevy_node::audit::LongMulti;
 use parking_lot::Mutex;
 use std::convert::Infallible;
@@ -12,10 +13,6 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::Duration;
 
-/// Most memory for lines that wait, in bytes.
-const ROOM: usize = 32 << 20;
-/// The part of [`ROOM`] that long multis and long lines may fill. One client can cause these faster than they are written.
-const ROOM_FOR_LONG: usize = ROOM / 4 * 3;
 /// Memory from which on a line is long, in bytes.
 const LONG: usize = 1 << 10;
 /// Memory of the lines that are written at once, in bytes.
@@ -95,10 +92,7 @@ impl Queue {
     pub fn push(&self, items: Vec<Item>) {
         let memory = memory(&items);
         let before = self.waiting.memory.fetch_add(memory, Ordering::Relaxed);
-        let room = match before > 0 && items.iter().any(Item::is_long) {
-            true => ROOM_FOR_LONG,
-            false => ROOM,
-        };
+        let room = room(before > 0 && items.iter().any(Item::is_long));
         let sent = match before + memory > room {
             true => Err(items),
             // Sending fails only after a panic of the thread.
@@ -112,6 +106,11 @@ impl Queue {
         }
     }
 
+    /// Bytes of the lines that wait.
+    pub(super) fn memory(&self) -> usize {
+        self.waiting.memory.load(Ordering::Relaxed)
+    }
+
     /// Waits until all lines are written, but not longer than `patience`. Returns false if some are
     /// still waiting.
     pub fn close(self, patience: Duration) -> bool {
@@ -119,6 +118,12 @@ impl Queue {
         let ended = self.ended.into_inner().recv_timeout(patience);
         ended == Err(RecvTimeoutError::Disconnected)
     }
+}
+
+/// Most memory for lines that wait. Long multis and long lines may fill only a part: one client can cause these faster than they are written.
+fn room(is_long: bool) -> usize {
+    let all = Budget::default().audit();
+    if is_long { all / 4 * 3 } else { all }
 }
 
 fn memory(items: &[Item]) -> usize {
@@ -210,8 +215,8 @@ mod tests {
 
     #[test]
     fn lines_for_a_slow_reader_wait_in_limited_memory_and_hold_nobody_up() {
-        assert_lines_fill(ROOM, LONG / 2);
-        assert_lines_fill(ROOM_FOR_LONG, 4000);
+        assert_lines_fill(room(false), LONG / 2);
+        assert_lines_fill(room(true), 4000);
     }
 
     #[test]
@@ -244,7 +249,7 @@ mod tests {
     fn identities_that_lines_share_count_once() {
         let (tell, told) = channel();
         let queue = Queue::start(move |lines, lost| tell.send((lines.len(), lost)).unwrap());
-        let ids: Arc<[Id]> = [Id::new("digest", "x".repeat(ROOM / 100))].into();
+        let ids: Arc<[Id]> = [Id::new("digest", "x".repeat(room(false) / 100))].into();
         let line = |_| {
             Item::Line(Event::Change(Audited {
                 session: SessionId(1),

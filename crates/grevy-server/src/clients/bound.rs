@@ -12,6 +12,7 @@ use super::client::Client;
 use super::shared::Shared;
 use crate::budget::Budget;
 use grevy_node::{ClientId, Watches as _};
+use grevy_tree::Tree;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -25,6 +26,8 @@ const CROWDED: Duration = Duration::from_millis(100);
 const MANY: usize = 5000;
 /// Number of connections after which the thread's other tasks have their turn.
 const AT_ONCE: usize = 64;
+/// Bytes of a session without a connection, in the table of sessions and in the clock.
+const SESSION: usize = 170;
 
 /// The memory that one connection occupies.
 #[derive(Debug, Clone, Copy)]
@@ -46,6 +49,31 @@ impl Bound {
     /// The bytes that clients occupied at the last count, and the bound. `None` if the server's memory is unknown.
     pub fn used(&self) -> Option<(usize, usize)> {
         *self.last.lock()
+    }
+}
+
+/// The contents of the tree that matter for the bound.
+#[derive(Debug, Default, Clone, Copy)]
+struct InTree {
+    /// Bytes of the znodes.
+    znodes: usize,
+    sessions: usize,
+    /// Bytes that are kept for clients which ask what they have missed.
+    past: usize,
+}
+
+impl InTree {
+    fn of(tree: &Tree) -> Self {
+        Self {
+            znodes: tree.memory(),
+            sessions: tree.sessions().len(),
+            past: tree.hindsight().memory(),
+        }
+    }
+
+    /// Bytes that count for clients. Each of the `connections` counts its own session.
+    fn of_clients(self, connections: usize) -> usize {
+        self.sessions.saturating_sub(connections) * SESSION + self.past
     }
 }
 
@@ -107,19 +135,24 @@ pub(crate) async fn enforce(
     shared_events: impl Fn() -> usize,
     for_learners: impl Fn() -> usize,
 ) {
-    let (mut tree, mut was_beyond) = (0, false);
+    let (mut in_tree, mut was_beyond) = (InTree::default(), false);
     let state = &shared.backlog.bound;
     loop {
         // This thread also accepts connections, and must not wait for a long write.
-        tree = shared.tree.try_glance().map_or(tree, |it| it.memory());
-        let Some(bound) = Budget::default().clients(tree + for_learners()) else {
+        in_tree = shared
+            .tree
+            .try_glance()
+            .map_or(in_tree, |it| InTree::of(&it));
+        let Some(bound) = Budget::default().clients(in_tree.znodes + for_learners()) else {
             return;
         };
         let mut count = Count::of_connections(&shared, was_beyond).await;
         let common = shared.watches.with(|table| table.bytes())
             + shared.backlog.logins.bytes()
             + state.equal_output.load(Ordering::Relaxed)
-            + shared_events();
+            + shared_events()
+            + in_tree.of_clients(shared.clients.len())
+            + shared.audit.as_ref().map_or(0, |it| it.memory());
         shared.backlog.fit_into(bound.saturating_sub(common));
         count.others += common;
         let used = count.others + count.stalled_bytes();
@@ -148,6 +181,20 @@ async fn disconnect(shared: &Shared, beyond: &[Stalled], bound: usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_sessions_without_a_connection_count_by_themselves() {
+        let (znodes, sessions, past) = (1000, 10, 7);
+        let in_tree = InTree {
+            znodes,
+            sessions,
+            past,
+        };
+        assert_eq!(
+            [4, 12].map(|it| in_tree.of_clients(it)),
+            [6 * SESSION + 7, 7]
+        );
+    }
 
     /// Bytes of stalled connections, each with its seconds.
     const ALIKE: [(usize, u64); 4] = [(5, 2), (40, 2), (20, 2), (30, 2)];

@@ -109,6 +109,8 @@ pub struct Wire {
     next_write: usize,
     /// The time at which a write last joined a line or reserved room.
     joined: Time,
+    /// Weighted bytes of its requests under way, if these are too few for the intake's count.
+    uncounted: u32,
     /// Its writes under way and the rest of its turn, as counted for the [throng](crate::clients::throng).
     in_throng: u8,
     /// Whether it waits in the throng's line, or has room reserved there.
@@ -164,6 +166,7 @@ impl Wire {
             under_way: 0,
             next_write: 0,
             joined: now,
+            uncounted: 0,
             in_throng: 0,
             has_place: false,
             turn: 0,
@@ -216,6 +219,7 @@ impl Wire {
         let mut light = 0;
         if self.is_over || self.conn.closing().is_some() {
             intake.end(&mut self.under_way);
+            intake.abandon(std::mem::take(&mut self.uncounted) as usize);
         } else {
             let bytes = self.weigh_under_way(intake);
             let writes = self.conn.writes_under_way();
@@ -226,8 +230,10 @@ impl Wire {
                 true => intake.count_busy(&mut self.under_way, bytes),
                 false => intake.count(&mut self.under_way, bytes),
             }
+            self.uncounted = 0;
             if Intake::is_light(bytes) {
                 light = writes + usize::from(self.turn);
+                self.uncounted = bytes as u32;
             }
         }
         intake.throng.count(&mut self.in_throng, light);

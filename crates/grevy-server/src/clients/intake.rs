@@ -2,7 +2,7 @@
 //!
 //! Each write waits for all that were accepted before it. It also takes up memory until a quorum of servers has it.
 //! A server counts as lost if the queue to it grows too long. When clients send more than the ensemble gets done,
-//! those with much under way therefore wait in line. Clients with a few light writes never wait in this line, but in
+//! those with much under way therefore wait in line. Clients with a few light writes wait in this line only while nothing gets done, and in
 //! [another](super::throng) if they are very many. While a follower
 //! lags behind, all busy clients join the line, which moves only [slowly](super::trickle). The limit
 //! [shrinks](super::room) while writes wait long behind each other.
@@ -28,6 +28,8 @@ use std::time::Duration;
 const LIMIT: usize = 32 << 20;
 /// Fewer bytes of one connection are not counted and do not wait: 15 KB of data, 4 KB of multis, or 30 short writes.
 const SMALL: usize = 256 << 10;
+/// Bytes of [abandoned](Intake::abandon) writes from which on all writers wait: 16 MiB of data, or 32,000 short writes.
+const MOST_ABANDONED: usize = 8 * LIMIT;
 /// Requests with this many bytes or more have the same place in line, so that none waits for many rounds of others.
 const LAST: usize = 4 * SMALL;
 /// Least change of a connection's bytes that is counted, because all threads share the counter.
@@ -54,6 +56,8 @@ pub struct Intake {
     /// Bytes of connections that have ended, oldest first. Each with the last transaction that was
     /// decided by then, once that is known.
     ended: Mutex<VecDeque<(Option<Zxid>, usize)>>,
+    /// Bytes of light connections that have ended since a write was last applied.
+    abandoned: AtomicUsize,
     /// Time of the quicker one of the last two syncs, in [`SLOW_SYNC`].
     slowness: AtomicUsize,
     /// Whether all busy connections wait in line, because a follower lags behind.
@@ -156,7 +160,29 @@ impl Intake {
 
     /// Whether no further busy connection may go on without joining the line.
     fn is_full(&self) -> bool {
-        self.bytes() >= self.limit() || self.is_slowed()
+        self.bytes() >= self.limit() || self.is_slowed() || self.is_clogged()
+    }
+
+    /// Notes the writes under way of a light connection that ends. While the disk hangs, clients would otherwise
+    /// fill the memory by giving up, coming back and writing again.
+    pub(super) fn abandon(&self, bytes: usize) {
+        if bytes > 0 {
+            self.abandoned.fetch_add(bytes, Ordering::SeqCst);
+        }
+    }
+
+    /// Whether so many writes are abandoned that light connections have to wait, too.
+    #[inline]
+    pub(super) fn is_clogged(&self) -> bool {
+        self.abandoned.load(Ordering::SeqCst) >= MOST_ABANDONED
+    }
+
+    /// Notes that a write has been applied, or that none is under way.
+    pub(crate) fn has_moved(&self) {
+        // Spares the caches of the other threads.
+        if self.abandoned.load(Ordering::SeqCst) > 0 {
+            self.abandoned.store(0, Ordering::SeqCst);
+        }
     }
 
     /// Returns the bytes to count for writes with this weight: fewer on a slow disk, but at least their own `bytes`.
@@ -246,7 +272,7 @@ impl Intake {
 
     /// Whether a connection would have to wait that is about to have so many bytes under way.
     pub fn is_full_for(&self, bytes: usize) -> bool {
-        !Self::is_light(bytes) && self.is_crowded()
+        !Self::is_light(bytes) && self.is_crowded() || self.is_clogged()
     }
 
     /// Whether busy connections have to wait.
@@ -292,7 +318,7 @@ impl Intake {
     /// each.
     pub fn let_in(&self) -> Vec<(ClientId, usize)> {
         let mut next = Vec::new();
-        if self.waiting() == 0 || self.bytes() >= self.limit() {
+        if self.waiting() == 0 || self.bytes() >= self.limit() || self.is_clogged() {
             return next;
         }
         let mut line = self.line.lock();

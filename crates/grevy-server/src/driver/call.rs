@@ -134,6 +134,9 @@ impl Shell for Call<'_> {
         // A read-only server keeps its open proposals, and takes no further ones.
         let is_idle = node.outstanding() == 0 || node.status() == Status::ReadOnly;
         let intake = &driver.clients.intake;
+        if is_idle || node.tally().applied != self.before.applied {
+            intake.has_moved();
+        }
         intake.applied(node.decided(), node.applied(), is_idle);
         let noted = node.take_noted();
         if noted != Noted::default() {

@@ -4,7 +4,7 @@ use super::Driver;
 use crate::clients::map::ClientAccess;
 use crate::storage::Reports;
 use grevy_node::missed::Found;
-use grevy_node::{CloseReason, View};
+use grevy_node::{ClientId, CloseReason, View};
 use grevy_proto::{Epoch, Zxid};
 use grevy_zab::{LinkId, LogEntry, Origin};
 use std::sync::atomic::Ordering;
@@ -73,6 +73,12 @@ impl Reports for Driver {
     fn log_read(&self, link: LinkId, entries: Option<Vec<LogEntry>>) {
         let now = self.clock.now();
         self.with_node(|node, _| node.log_read(now, link, entries));
+    }
+
+    fn has_room_for(&self, client: ClientId, bytes: usize) -> bool {
+        self.clients
+            .get(client)
+            .is_none_or(|it| it.has_room_for(bytes))
     }
 
     fn looked_back(&self, found: Found) {

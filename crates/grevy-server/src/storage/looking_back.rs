@@ -2,6 +2,7 @@
 //! wait for the next search, which serves them all.
 
 use super::shared::Shared;
+use crate::budget::Budget;
 use grevy_node::missed::{Ask, Found, Search};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -10,6 +11,9 @@ use tracing::warn;
 
 /// Longest time for a search. Whoever needs more log than that reads anew, which is faster then.
 const PATIENCE: Duration = Duration::from_millis(500);
+/// Longest time for which the answers of one search wait for room, and the time between two looks.
+const WAIT_FOR_ROOM: Duration = Duration::from_secs(1);
+const LOOK_AGAIN: Duration = Duration::from_millis(5);
 /// Bytes of records between two looks at the clock.
 const MUCH: usize = 4096;
 
@@ -61,18 +65,19 @@ pub fn answer(shared: &Arc<Shared>, asks: Vec<Ask>) {
 
 fn run(shared: &Shared) {
     let hash_seed = shared.tree.read().config().hash_seed;
+    let begin = |asks| Search::within(Budget::default().missed_events(), asks, hash_seed);
     loop {
         let asks = shared.questions.take();
         if asks.is_empty() {
             return;
         }
         let start = Instant::now();
-        let (mut first, is_late) = search(shared, Search::new(asks, hash_seed));
+        let (mut first, is_late) = search(shared, begin(asks));
         // Clients that were away for a moment do not pay for those that are far behind.
         let unreached = is_late.then(|| first.take_unreached());
         tell(shared, first);
         if let Some(asks) = unreached.filter(|asks| !asks.is_empty()) {
-            tell(shared, search(shared, Search::new(asks, hash_seed)).0);
+            tell(shared, search(shared, begin(asks)).0);
         }
         // Half of the time is for others, however often clients ask.
         std::thread::sleep(start.elapsed().min(2 * PATIENCE));
@@ -100,8 +105,21 @@ fn search(shared: &Shared, mut search: Search) -> (Search, bool) {
     (search, is_late)
 }
 
+/// Hands out the answers, the shortest first. Each is a copy, so that all together can be far larger than the search.
 fn tell(shared: &Shared, search: Search) {
-    for found in search.finish() {
+    let end = Instant::now() + WAIT_FOR_ROOM;
+    let mut answers = search.finish();
+    answers.sort_by_cached_key(Found::bytes);
+    for mut found in answers {
+        let bytes = found.bytes();
+        while !shared.node.has_room_for(found.client, bytes) {
+            if Instant::now() >= end {
+                // The client reads anew, and waits in line like any reader.
+                found.events = None;
+                break;
+            }
+            std::thread::sleep(LOOK_AGAIN);
+        }
         shared.node.looked_back(found);
     }
 }

@@ -21,6 +21,7 @@ pub mod shared;
 pub mod snapshot_board;
 pub mod snapshot_thread;
 
+use grevy_node::ClientId;
 use grevy_node::missed::Found;
 use grevy_proto::{Epoch, Zxid};
 use grevy_zab::{LinkId, LogEntry, Origin};
@@ -59,6 +60,10 @@ pub trait Reports: Send + Sync {
     }
     /// Transactions were read back for a learner; `None` if it needs a snapshot.
     fn log_read(&self, link: LinkId, entries: Option<Vec<LogEntry>>);
+    /// Whether an answer of so many bytes may be added to the client's output now.
+    fn has_room_for(&self, _client: ClientId, _bytes: usize) -> bool {
+        true
+    }
     /// The log was searched for what a client has missed.
     fn looked_back(&self, found: Found);
     /// The snapshot that the node ordered is written, or has failed.

@@ -15,6 +15,7 @@ mod load;
 mod long_answers;
 mod long_requests;
 mod member;
+mod memory;
 mod monitoring;
 mod moving;
 mod own_address;

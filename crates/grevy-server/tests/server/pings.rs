@@ -33,7 +33,8 @@ fn without_room(server: &TestServer, meanwhile: impl FnOnce()) {
     with_full_backlog(server, meanwhile);
 }
 
-fn with_full_backlog(server: &TestServer, meanwhile: impl FnOnce()) {
+/// Runs `meanwhile` while long answers have no room.
+pub fn with_full_backlog(server: &TestServer, meanwhile: impl FnOnce()) {
     let backlog = &server.parts.serving.backlog;
     let mut others: Vec<_> = (0..100).map(|_| Held::default()).collect();
     others

@@ -61,6 +61,11 @@ impl Client {
         true
     }
 
+    /// Whether an answer of so many bytes need not wait for room.
+    pub(crate) fn has_room_for(&self, bytes: usize) -> bool {
+        self.shared.backlog.lacks_room(|| bytes).is_none()
+    }
+
     /// Reserves room for an answer that takes long to make, because other threads may begin theirs meanwhile. Returns `false`
     /// if the request has joined the line instead.
     pub(super) fn takes_room(&self, wire: &mut Wire, bytes: usize) -> bool {
@@ -120,7 +125,7 @@ impl Client {
             return self.is_in_line();
         }
         let all = wire.weigh_under_way(intake) + bytes;
-        if Intake::is_light(all) {
+        if Intake::is_light(all) && !intake.is_clogged() {
             return self.joins_throng(wire, received);
         }
         if !intake.is_full_for(all) {
