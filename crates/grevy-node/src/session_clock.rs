@@ -410,8 +410,7 @@ impl SessionClock {
                 .deadline
                 .before(Duration::from_millis(entry.spared_ms.into()));
             if entry.may_be_at(link) && earned + tick >= last + timeout * 2 / 3 {
-                let deadline = next_tick(last + tick / 2 + timeout, tick);
-                entry.put_off(*id, deadline, &mut self.deadlines);
+                entry.put_off(*id, last + tick / 2 + timeout, &mut self.deadlines);
             }
         }
     }

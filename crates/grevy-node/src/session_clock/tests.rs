@@ -323,7 +323,7 @@ fn a_session_that_two_learners_report_gets_more_time_if_either_is_lost() {
             clock.reported(S, timeout, link, ms(1000), &reports);
         }
         clock.allow_for_lost_report(lost, ms(1200));
-        assert_eq!(clock.next_deadline(), Some(ms(2200)));
+        assert_eq!(clock.next_deadline(), Some(ms(2150)));
     }
 }
 
