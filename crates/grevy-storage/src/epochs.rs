@@ -239,9 +239,7 @@ impl Epochs {
 
     /// Makes it durable that the history is now that of the leader of `epoch`.
     pub fn set_current(&mut self, epoch: Epoch) -> Result<(), EpochError> {
-        self.check(EpochFile::Current, self.current, epoch)?;
-        self.write(EpochFile::Current, epoch)?;
-        self.current = epoch;
+        self.write_current(epoch)?;
         if let Some(file) = &self.incomplete {
             match self.disk.remove(file) {
                 Err(error) if !error.is_not_found() => return Err(error.into()),
@@ -252,13 +250,21 @@ impl Epochs {
         Ok(())
     }
 
+    fn write_current(&mut self, epoch: Epoch) -> Result<(), EpochError> {
+        self.check(EpochFile::Current, self.current, epoch)?;
+        self.write(EpochFile::Current, epoch)?;
+        self.current = epoch;
+        Ok(())
+    }
+
     /// Enters the epoch of the history, if the server ended before that step. A history is taken
     /// over first, and its epoch entered then; a Java server refuses to start in between
     /// (ZOOKEEPER-1653). Without the promise, the history is not complete, and nothing is done.
+    /// A history that may lack something stays marked.
     pub fn catch_up(&mut self, last: Zxid) -> Result<(), EpochError> {
         let reached = last.max(Zxid::ZERO).epoch();
         match reached > self.current && reached <= self.accepted {
-            true => self.set_current(reached),
+            true => self.write_current(reached),
             false => Ok(()),
         }
     }
@@ -489,6 +495,14 @@ mod tests {
             let found = stored(&disk, EpochFile::Current).unwrap().epoch;
             assert_eq!(found, Epoch(expected), "{last}");
         }
+    }
+
+    #[test]
+    fn an_orderly_end_leaves_a_history_incomplete() {
+        let (_disk, mut epochs) = scene();
+        epochs.mark_incomplete().unwrap();
+        epochs.catch_up(Zxid::new(Epoch(4), 1)).unwrap();
+        assert_eq!((epochs.current(), epochs.is_incomplete()), (Epoch(4), true));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! A directory that a server holds for itself alone.
 
-use crate::disk::{DirWatch, Disk, DiskError, Lock};
+use crate::disk::{DirWatch, Disk, DiskError, Lock, Place};
 use std::path::PathBuf;
 
 pub(crate) struct Held {
@@ -8,6 +8,8 @@ pub(crate) struct Held {
     pub(crate) lock: Lock,
     /// Tells what has become of the directory.
     pub(crate) watch: DirWatch,
+    /// Whether the directory was created again, and is neither durable nor locked yet.
+    is_half_restored: bool,
 }
 
 impl Held {
@@ -17,6 +19,26 @@ impl Held {
             lock: disk.lock(&dir)?,
             watch: disk.watch_dir(&dir)?,
             dir,
+            is_half_restored: false,
         })
+    }
+
+    /// Creates the directory again if somebody has deleted it. Call this again after an error.
+    pub(crate) fn restore(&mut self, disk: &dyn Disk) -> Result<(), DiskError> {
+        if (self.watch)() == Place::Deleted {
+            let created = disk.create_dir(&self.dir);
+            // Whatever else fails, the new directory must not count as somebody else's.
+            self.watch = disk
+                .watch_dir(&self.dir)
+                .map_err(|error| created.err().unwrap_or(error))?;
+            self.is_half_restored = true;
+        }
+        if self.is_half_restored && (self.watch)() == Place::Here {
+            self.dir
+                .parent()
+                .map_or(Ok(()), |parent| disk.sync_dir(parent))?;
+            *self = Self::take(disk, self.dir.clone())?;
+        }
+        Ok(())
     }
 }

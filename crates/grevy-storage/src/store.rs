@@ -4,7 +4,7 @@ mod replace;
 
 pub use replace::Replaced;
 
-use crate::disk::{DirWatch, Disk, DiskError, DiskOp, OpenMode, Place};
+use crate::disk::{DirWatch, Disk, DiskError, DiskOp, OpenMode};
 use crate::epochs::Epochs;
 use crate::held::Held;
 use crate::log::{self, Bookmarks, Entries, Log, LogOptions, Part, Resume};
@@ -213,13 +213,8 @@ impl Store {
 
     /// Creates directories again that somebody has deleted, and holds them like the old ones.
     pub fn restore_dirs(&self) -> Result<(), DiskError> {
-        for held in self.held().iter_mut() {
-            if (held.watch)() == Place::Deleted {
-                self.disk.create_dir(&held.dir)?;
-                *held = Held::take(&*self.disk, held.dir.clone())?;
-            }
-        }
-        Ok(())
+        let mut held = self.held();
+        held.iter_mut().try_for_each(|it| it.restore(&*self.disk))
     }
 
     /// Recovers the history once more, after a truncation or because the state in memory may be

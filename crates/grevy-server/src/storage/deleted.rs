@@ -17,6 +17,7 @@ use super::shared::Shared;
 use super::snapshot_board::Written;
 use grevy_proto::Zxid;
 use grevy_storage::disk::Place;
+use grevy_storage::mark::MARK_FILE;
 use grevy_storage::{DiskError, Store, names};
 use orders::Orders;
 use scout::{Scout, is_missing};
@@ -38,6 +39,8 @@ pub struct Needed {
     log: Option<Zxid>,
     /// The logs before that one, each with its last transaction.
     older: Vec<(Zxid, PathBuf)>,
+    /// Whether there is a mark beside the logs.
+    has_mark: bool,
     /// The last transaction that only a new snapshot can bring back.
     snapshot: Option<Zxid>,
     /// Whether a rewrite of the history has begun and not succeeded. The server itself may have deleted its snapshot then.
@@ -45,9 +48,31 @@ pub struct Needed {
 }
 
 impl Needed {
+    /// Whether a log is being written.
+    pub fn has_open_log(&self) -> bool {
+        self.log.is_some()
+    }
+
     /// Whether some data is only in memory, because files were deleted.
     pub(super) fn lacks_data(&self) -> bool {
         self.snapshot.is_some()
+    }
+
+    /// Returns a missing file that no snapshot of the state at `applied` makes up for.
+    fn lost_end(&self, store: &Store, applied: Zxid) -> Option<PathBuf> {
+        let (disk, dir) = (&**store.disk(), store.dirs().logs());
+        if let Some(open) = self.log {
+            return Some(dir.join(names::log(open))).filter(|path| is_missing(disk, path));
+        }
+        if self.is_rewriting {
+            return None;
+        }
+        let unapplied = self.older.iter().filter(|(last, _)| *last > applied);
+        // A directory of logs without any file looks like a volume that is not mounted.
+        let has_no_log = names::logs(&disk.list(&dir).unwrap_or_default()).is_empty();
+        let mark = (self.has_mark && has_no_log).then(|| dir.join(MARK_FILE));
+        let mut ends = unapplied.map(|(_, path)| path.clone()).chain(mark);
+        ends.find(|path| is_missing(disk, path))
     }
 
     /// Notes that the files do not lead to `last`. The server then writes its state before it ends, if that is still in memory.
@@ -77,6 +102,7 @@ impl Lookout {
         if self.noted.replace(newest) != Some(newest) {
             let mut needed = shared.needed.lock();
             (needed.log, needed.is_rewriting) = (newest, false);
+            needed.has_mark = files.log.has_mark();
             needed.older = files.log.complete().collect();
         }
     }
@@ -234,6 +260,7 @@ fn warn_of(dir: &Path) {
 
 /// The files that are missing for the next start.
 struct Lost {
+    /// A file without which no start gets to the end of the log, even from a new snapshot.
     log: Option<PathBuf>,
     /// The newest snapshot, or a complete log behind it.
     older: Option<PathBuf>,
@@ -261,10 +288,9 @@ pub fn save(shared: &Shared) -> bool {
 }
 
 fn find_lost(shared: &Shared) -> Option<Lost> {
+    let applied = shared.tree.read().last_zxid();
     let needed = shared.needed.lock();
     let disk = &**shared.store.disk();
-    let log = needed.log.map(names::log);
-    let log = log.map(|name| shared.store.dirs().logs().join(name));
     let newest = shared.snapshots.outcome().newest;
     let covered = newest.as_ref().map_or(Zxid::ZERO, |newest| newest.zxid);
     let logs = needed.older.iter().filter(|(last, _)| *last > covered);
@@ -272,7 +298,7 @@ fn find_lost(shared: &Shared) -> Option<Lost> {
         .map(|(_, path)| path.clone())
         .chain(newest.map(|newest| newest.path));
     let lost = Lost {
-        log: log.filter(|path| is_missing(disk, path)),
+        log: needed.lost_end(&shared.store, applied),
         older: older.find(|path| !needed.is_rewriting && is_missing(disk, path)),
     };
     let is_whole = lost.log.is_none() && lost.older.is_none() && needed.snapshot.is_none();

@@ -6,6 +6,7 @@ mod blocked_writers;
 mod browse;
 mod client;
 mod clients;
+mod deleted_logs;
 mod documentation;
 mod ensemble;
 mod every_address;

@@ -77,6 +77,15 @@ impl Gate {
         *self.is_full.lock().expect("nobody panics") = Some(Box::new(is_full));
     }
 
+    fn check_room(&self, path: &Path) -> Result<(), DiskError> {
+        let is_full = self.is_full.lock().expect("nobody panics");
+        let cause = io::ErrorKind::StorageFull.into();
+        match is_full.as_ref().is_some_and(|is_full| is_full(path)) {
+            true => Err(DiskError::new(DiskOp::Write, path, cause)),
+            false => Ok(()),
+        }
+    }
+
     /// Does the `sync` of this path once the gate is open.
     fn pass(
         &self,
@@ -132,6 +141,7 @@ impl Disk for Gated {
     }
 
     fn lock(&self, dir: &Path) -> Result<Lock, DiskError> {
+        self.0.check_room(dir)?;
         RealDisk.lock(dir)
     }
 
@@ -150,12 +160,7 @@ impl File for GatedFile {
     }
 
     fn write_at(&self, data: &[u8], offset: u64) -> Result<(), DiskError> {
-        let is_full = self.1.is_full.lock().expect("nobody panics");
-        if is_full.as_ref().is_some_and(|is_full| is_full(&self.2)) {
-            let cause = io::ErrorKind::StorageFull.into();
-            return Err(DiskError::new(DiskOp::Write, &self.2, cause));
-        }
-        drop(is_full);
+        self.1.check_room(&self.2)?;
         if is_unfinished_snapshot(&self.2) {
             let delay = *self.1.snapshot_delay.lock().expect("nobody panics");
             sleep(delay);
@@ -349,9 +354,46 @@ fn a_directory_that_is_deleted_after_a_failure_is_written_anew_before_the_restar
     client.wait_for_end();
     let data = file.with_file_name("data/version-2");
     fs::remove_dir_all(&data).expect("it is there");
-    gate.fill(|_| false);
+    // The disk stays full until the server has begun to restore the directory.
+    let (dir, has_tried) = (data.clone(), AtomicBool::new(false));
+    gate.fill(move |path| path == dir && !has_tried.swap(true, Ordering::Relaxed));
     assert!(has_returned(&storage));
     assert!(data.exists());
+    running.end();
+    drop(storage);
+    let running = Running::new(start_again(&file));
+    let found = Client::connect(running.address).get("/acknowledged");
+    assert_eq!(found, ErrorCode::Ok);
+    assert!(running.end());
+}
+
+#[test]
+fn a_server_starts_again_although_its_directory_of_logs_was_emptied_after_a_failure() {
+    let file = configure("server-failed-without-logs");
+    let logs = file.with_file_name("logs");
+    let text = fs::read_to_string(&file).expect("its configuration");
+    let text = format!("{text}dataLogDir={}\n", logs.display());
+    fs::write(&file, text).expect("a file for the test");
+    let gate = Arc::new(Gate::default());
+    let server = start(&file, Gated(gate.clone())).expect("the server starts");
+    let storage = server.parts().storage.clone();
+    let running = Running::new(server);
+    let mut client = Client::connect(running.address);
+    client.create("/acknowledged", b"x", 0);
+    storage.log.push(LogItem::Roll);
+    let end = Instant::now() + PATIENCE;
+    while storage.needed.lock().has_open_log() && Instant::now() < end {
+        std::thread::yield_now();
+    }
+    gate.fill(|_| true);
+    let write = Client::set_frame("/acknowledged", b"y");
+    client.stream.write_all(&write).expect("it is sent");
+    client.wait_for_end();
+    for file in fs::read_dir(logs.join("version-2")).expect("its files") {
+        // The server may delete its prepared log meanwhile.
+        let _ = fs::remove_file(file.expect("a file").path());
+    }
+    gate.fill(|_| false);
     running.end();
     drop(storage);
     let running = Running::new(start_again(&file));

@@ -575,6 +575,11 @@ impl Log {
         self.failed.is_some()
     }
 
+    /// Whether the log has a mark. One that is not synced has none.
+    pub fn has_mark(&self) -> bool {
+        self.mark.is_some()
+    }
+
     /// The file that is being written, by the zxid in its name.
     pub fn newest(&self) -> Option<Zxid> {
         self.active.as_ref().map(|active| active.name)

@@ -33,6 +33,8 @@ pub(super) enum RewriteError {
     Rebuild(RecoverError),
     /// The files end at the first zxid, and should reach the second.
     Short(Zxid, Zxid),
+    /// The files no longer show that they have everything that this member has acknowledged.
+    Incomplete,
     Load(SnapshotError),
     Install(DiskError),
     Origin(EpochError),
@@ -47,6 +49,7 @@ impl RewriteError {
             Self::Load(SnapshotError::Body(_))
                 | Self::Rebuild(RecoverError::Thread(_))
                 | Self::Short(..)
+                | Self::Incomplete
         )
     }
 
@@ -58,7 +61,7 @@ impl RewriteError {
             Self::Aside(error) | Self::Install(error) | Self::Origin(EpochError::Disk(error)) => {
                 error.is_full()
             }
-            Self::Origin(_) | Self::Load(_) | Self::Short(..) => false,
+            Self::Origin(_) | Self::Load(_) | Self::Short(..) | Self::Incomplete => false,
         }
     }
 }
@@ -76,6 +79,11 @@ impl fmt::Display for RewriteError {
                 f,
                 "cannot rebuild the state from the storage: the files end at {end} instead of {needed}. \
                  If somebody has deleted logs, put them back, or empty this server"
+            ),
+            Self::Incomplete => write!(
+                f,
+                "cannot rebuild the state from the storage: files are missing, and acknowledged changes may be, too. \
+                 Find out who deletes files; this server will get the data from its leader"
             ),
             Self::Load(SnapshotError::Body(error)) => write!(
                 f,
@@ -124,6 +132,7 @@ pub(super) fn truncate(
         Err(refused) => Some(refused),
     };
     if rebuild || refused.is_some() {
+        let was_incomplete = files.epochs.is_incomplete();
         // Recovery opens the files anew.
         drop(files);
         let has_room = Budget::default().has_room_beside(shared.tree.read().memory());
@@ -139,6 +148,12 @@ pub(super) fn truncate(
         if is_reload && tree.last_zxid() < to {
             shared.needed.lock().note_gap(to);
             return Err(RewriteError::Short(tree.last_zxid(), to));
+        }
+        // Only a new start keeps this member from voting with less than it has acknowledged.
+        if reopened.epochs.is_incomplete() && !was_incomplete {
+            let applied = shared.tree.read().last_zxid();
+            shared.needed.lock().note_gap(applied);
+            return Err(RewriteError::Incomplete);
         }
         // The truncation may have removed a newer snapshot, which must not count as deleted by somebody else.
         if let Some(snapshot) = snapshot {
