@@ -305,6 +305,11 @@ impl Peer {
         };
         // Some name servers answer for a stopped container as in an outage. Its successor's votes would count twice.
         remembered.retain(|address| !context.has_other_at(self.server, address));
+        // The same holds for an address that the server gave long ago.
+        if configured.is_some() && !calls {
+            let is_taken = |address: &HostPort| context.has_other_at(self.server, address);
+            addresses.first.retain(|address| !is_taken(address));
+        }
         let is_nameless = given.iter().all(|it| Reach::of(&it.host) == Reach::Nowhere);
         let named = configured.filter(|_| is_nameless);
         let host = named.or(addresses.first.first()).map_or("", |it| &it.host);
@@ -409,6 +414,7 @@ impl Peer {
             }
             if may_have_crossed && !was_heard.load(Ordering::Relaxed) {
                 may_have_crossed = false;
+                self.contact.lock().calls = false;
                 continue;
             }
             match self.dial(context).await {

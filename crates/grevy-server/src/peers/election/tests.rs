@@ -626,6 +626,31 @@ async fn the_address_of_a_dialled_server_is_kept_for_its_quorum_port() {
 }
 
 #[tokio::test]
+async fn an_address_that_a_stopped_server_gave_is_not_dialled_once_another_one_has_it() {
+    for knocks in [1, 2] {
+        let ((listener, address), (_, gone)) = (bind().await, bind().await);
+        let mut subject = Subject::new(3, &[(1, gone), (2, address)]);
+        let _second = accept(&listener).await;
+        let mut missing = vec![Event::Peer(1, false), Event::Peer(2, true)];
+        while !missing.is_empty() {
+            let event = subject.events.recv().await.unwrap();
+            missing.retain(|it| *it != event);
+        }
+        is_closed(subject.call(1, &address.to_string()).await).await;
+        let first = accept(&listener).await;
+        while subject.events.recv().await != Some(Event::Peer(1, true)) {}
+        // A further call counts as one that has crossed the connection.
+        for _ in 1..knocks {
+            is_closed(subject.call(1, &address.to_string()).await).await;
+        }
+        drop(first);
+        for _ in 0..2 {
+            subject.hears(Event::Peer(1, false)).await;
+        }
+    }
+}
+
+#[tokio::test]
 async fn an_address_counts_as_taken_where_another_server_with_its_port_has_answered() {
     let (_listener, address) = bind().await;
     let mut subject = Subject::new(3, &[(2, address)]);
