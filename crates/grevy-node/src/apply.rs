@@ -107,6 +107,12 @@ impl Node {
                 || self.has_overdue_snapshot())
     }
 
+    /// Whether [`Node::apply_committed`] may begin the service. Sessions get their timeouts from the time of that call,
+    /// so read the clock after the wait for the tree.
+    pub fn is_starting(&self) -> bool {
+        self.starting
+    }
+
     /// Whether [`Node::apply_committed`] has returned early since the last call of this function.
     pub(crate) fn take_interruption(&mut self) -> bool {
         core::mem::take(&mut self.is_interrupted)
@@ -126,7 +132,7 @@ impl Node {
     /// Applies committed transactions in order: to the tree, then as a reply, then as events for
     /// other clients. The caller holds the tree exclusively, so nobody reads the new state before
     /// that is done. Many transactions and long ones are applied in slices; see
-    /// [`Exclusive::apart`]. Returns early if other servers must hear of a flood of events;
+    /// [`Exclusive::apart`]. Returns early before the service begins, or if other servers must hear of a flood of events;
     /// [`Shell::settle`](crate::Shell::settle) then goes on.
     pub fn apply_committed(
         &mut self,
@@ -151,10 +157,16 @@ impl Node {
         }
         let (config, pool) = (self.config.clone(), self.shared_events.clone());
         let collector = Collector::new(clients, &config, &pool);
+        let before = self.applied;
         let goes_on = self.apply_queue(now, &mut collector.guard(access), watches, &collector);
         collector.send();
         self.charge_events(now, &collector);
         if !goes_on {
+            return;
+        }
+        if self.starting && self.applied != before {
+            // Applying may have taken seconds, which sessions must not lose. The next call has a new time.
+            self.is_interrupted = true;
             return;
         }
         if self.starting {

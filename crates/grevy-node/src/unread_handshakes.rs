@@ -16,14 +16,19 @@ pub const LONG_WAIT: Duration = Duration::from_millis(250);
 impl Node {
     /// Notes that a handshake has waited unread for [`LONG_WAIT`]. A learner tells its leader with the next report.
     pub fn handshakes_wait(&mut self, now: Now) {
-        let until = self.end_of_wait(now.time);
+        self.spare_sessions_until(self.end_of_wait(now.time));
+        if self.peer.leader_link().is_some() {
+            let sign = Sign::new(UNREAD, self.config.tick, now.time);
+            self.also_heard.push(sign);
+        }
+    }
+
+    /// Lets the sessions wait that this server would end before `until`, because their handshakes may be unread.
+    pub fn spare_sessions_until(&mut self, until: Time) {
         self.local.clock.sparing.last_until(until);
         self.read_only.clock.sparing.last_until(until);
         if self.peer.leads() {
             self.clock.sparing.last_until(until);
-        } else if self.peer.leader_link().is_some() {
-            let sign = Sign::new(UNREAD, self.config.tick, now.time);
-            self.also_heard.push(sign);
         }
     }
 

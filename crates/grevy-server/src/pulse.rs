@@ -7,6 +7,10 @@ use std::time::Duration;
 
 /// Time without a beat after which the process counts as paused.
 const STILL: Duration = Duration::from_secs(1);
+/// Time without a beat after which the process may have missed a handshake. Beats come every 250 ms.
+const HICCUP: Duration = Duration::from_millis(300);
+/// Time that new connections get to be accepted and read after such a gap.
+const CATCH_UP: Duration = Duration::from_millis(100);
 
 /// Records when the process last ran. Clones share the record.
 #[derive(Debug, Default, Clone)]
@@ -17,6 +21,8 @@ struct Beats {
     last: Option<Time>,
     /// The first beat after the latest pause.
     after_pause: Option<Time>,
+    /// See [`Pulse::caught_up_at`].
+    caught_up_at: Time,
 }
 
 impl Beats {
@@ -31,11 +37,19 @@ impl Pulse {
     pub fn beat(&self, now: Time) -> Option<Duration> {
         let mut beats = self.0.lock();
         let pause = beats.pause(now);
+        if beats.last.is_some_and(|last| now - last > HICCUP) {
+            beats.caught_up_at = now + CATCH_UP;
+        }
         beats.last = Some(now);
         if pause.is_some() {
             beats.after_pause = Some(now);
         }
         pause
+    }
+
+    /// The time by which the handshakes are read that came during the last gap between two beats.
+    pub(crate) fn caught_up_at(&self) -> Time {
+        self.0.lock().caught_up_at
     }
 
     /// Notes that no more beats come, because the server stops.
@@ -81,6 +95,16 @@ mod tests {
         let includes =
             |lasted| pulse.has_stood_still_within(at(11_500), Duration::from_millis(lasted));
         assert_eq!([500, 2000, 7000].map(includes), [false, false, true]);
+    }
+
+    #[test]
+    fn a_gap_that_is_too_short_for_a_pause_needs_a_moment_to_catch_up() {
+        let pulse = Pulse::default();
+        let ends = [5000, 5250, 5900, 5950].map(|millis| {
+            assert_eq!(pulse.beat(at(millis)), None);
+            pulse.caught_up_at()
+        });
+        assert_eq!(ends, [0, 0, 6000, 6000].map(at));
     }
 
     #[test]

@@ -49,7 +49,9 @@ pub async fn run(driver: Arc<Driver>) {
         driver.alarm.ring(&driver.clock).await;
         let now = driver.clock.now();
         notice_pause(&driver, now);
+        let caught_up = driver.pulse.caught_up_at();
         driver.with_node(|node, port| {
+            node.spare_sessions_until(caught_up);
             if node.next_timeout().is_some_and(|at| at <= now.time) {
                 let (tree, _long) = driver.tree.read_long();
                 // The wait for the locks may have been long.

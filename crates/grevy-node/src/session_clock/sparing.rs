@@ -21,7 +21,7 @@ pub(crate) struct Sparing {
 impl Sparing {
     /// Lets sessions wait that become due before this time.
     pub fn last_until(&mut self, time: Time) {
-        self.until = time;
+        self.until = self.until.max(time);
     }
 
     /// Notes a sign of life that gives the session this `deadline`.

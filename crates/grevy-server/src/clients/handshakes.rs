@@ -125,7 +125,8 @@ impl<T> Line<T> {
             return Some(client);
         }
         self.later_in_a_row = 0;
-        self.first.pop(now, |client| client.strong_count() == 0)
+        let first = self.first.pop(now, |client| client.strong_count() == 0);
+        first.or_else(|| self.later.pop_front())
     }
 }
 
@@ -142,5 +143,17 @@ mod tests {
         }
         let order: String = std::iter::from_fn(|| line.pop(now).as_deref().copied()).collect();
         assert_eq!(order, "ABCDaEFGHbIJ");
+    }
+
+    #[test]
+    fn handshakes_that_have_begun_go_on_if_all_new_ones_have_ended() {
+        let (mut line, now) = (Line::default(), Instant::now());
+        line.push(Weak::new(), false, now);
+        let steps: Vec<_> = "ABCDE".chars().map(Arc::new).collect();
+        for step in &steps {
+            line.push(Arc::downgrade(step), true, now);
+        }
+        let order: String = std::iter::from_fn(|| line.pop(now).as_deref().copied()).collect();
+        assert_eq!(order, "ABCDE");
     }
 }

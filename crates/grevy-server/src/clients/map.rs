@@ -20,8 +20,8 @@ use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use rustix::time::{ClockId, clock_gettime};
 use std::cell::{Cell, RefCell};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 /// Most connections to which the thread that applied their writes sends the replies itself. More
@@ -225,11 +225,17 @@ impl ClientMap {
         all
     }
 
+    /// Like [`ClientMap::all`], but keeps no socket open. Others take the file descriptors of ended connections at once.
+    pub(super) fn all_for_later(&self) -> Vec<Weak<Client>> {
+        self.all().iter().map(Arc::downgrade).collect()
+    }
+
     /// Looks at all connections. The thread's other tasks have their turn after each `at_once` of them.
     pub(crate) async fn visit(&self, at_once: usize, mut look: impl FnMut(&Client)) {
-        let mut clients = self.all().into_iter();
-        while clients.len() > 0 {
-            clients.by_ref().take(at_once).for_each(|it| look(&it));
+        for some in self.all_for_later().chunks(at_once) {
+            some.iter()
+                .filter_map(Weak::upgrade)
+                .for_each(|it| look(&it));
             tokio::task::yield_now().await;
         }
     }

@@ -53,9 +53,9 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 /// Looks at the output of all connections. Returns the pause before the next look.
 async fn merge_all(shared: &Shared, equal: &mut EqualOutput) -> Duration {
     let (mut has_compared, mut rest) = (false, Duration::ZERO);
-    for client in shared.clients.all() {
+    for client in shared.clients.all_for_later() {
         rest += REST;
-        if client.merge_output(equal) {
+        if client.upgrade().is_some_and(|it| it.merge_output(equal)) {
             has_compared = true;
             tokio::task::yield_now().await;
         }

@@ -92,6 +92,9 @@ impl Shell for Call<'_> {
                 links: &mut self.after.links,
             }),
         };
+        if self.node.is_starting() {
+            self.now = self.driver.clock.now();
+        }
         let watches = &*self.driver.watches;
         self.node
             .apply_committed(self.now, &mut access, watches, clients);

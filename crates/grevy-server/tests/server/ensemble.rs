@@ -191,6 +191,29 @@ fn a_follower_applies_a_long_transaction_before_the_leader_has_done_so() {
 }
 
 #[test]
+fn sessions_get_their_full_timeout_although_the_new_leader_waits_for_its_tree() {
+    let mut ensemble = Ensemble::new("late-service", "");
+    let (leader, _) = ensemble.roles();
+    let timeout = Duration::from_secs(10);
+    let _client = Client::connect_for(ensemble.get(leader).address, timeout);
+    let others: Vec<_> = (1..=3).filter(|id| *id != leader).collect();
+    others.iter().for_each(|id| ensemble.compare(*id, leader));
+    let parts = others.iter().map(|id| ensemble.get(*id).parts.clone());
+    let parts: Vec<_> = parts.collect();
+    let reading: Vec<_> = parts.iter().map(|it| it.tree.read_long()).collect();
+    ensemble.stop(leader);
+    // Time has to pass while the new leader waits with its node locked.
+    std::thread::sleep(Duration::from_millis(300));
+    let released: Vec<_> = parts.iter().map(|it| it.driver.clock.time()).collect();
+    drop(reading);
+    others.iter().for_each(|id| ensemble.wait(*id));
+    for (parts, released) in parts.iter().zip(released) {
+        let deadline = parts.driver.look_at_node(|it| it.clock().next_deadline());
+        assert!(deadline >= Some(released + timeout));
+    }
+}
+
+#[test]
 fn clients_outlive_the_leader() {
     let mut ensemble = Ensemble::new("outlive", "");
     let (leader, other) = ensemble.roles();

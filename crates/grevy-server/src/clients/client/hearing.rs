@@ -44,7 +44,8 @@ impl Client {
         };
         let (before, unreceived_before) = wire.unreceived;
         let mut heard = self.last_bytes(&wire).max(before);
-        let is_new = unreceived > 0 && (heard > before || unreceived > unreceived_before);
+        // The task may have taken the bytes of the last look before that look had the lock.
+        let is_new = unreceived > 0 && (heard > before || unreceived != unreceived_before);
         if is_new || unreceived >= CLOGGED {
             heard = heard.max(self.alive_behind_unreceived(&mut wire, is_new));
         }
