@@ -28,6 +28,7 @@ pub use writer::{Committed, Log, LogError, follows};
 
 pub(crate) use ahead::NEXT;
 pub(crate) use bookmarks::Bookmarks;
+pub(crate) use chain::Witnesses;
 pub(crate) use files::is_named_right;
 pub(crate) use range::{
     Range, copy as copy_range, last_until, read as read_range, visit as visit_range,

@@ -403,7 +403,7 @@ impl Store {
         let range = log::Range {
             after,
             until,
-            snapshots: &self.snapshot_zxids()?,
+            witnesses: &self.witnesses()?,
             max_bytes,
             is_patient,
         };
@@ -427,7 +427,7 @@ impl Store {
         let range = log::Range {
             after,
             until,
-            snapshots: &self.snapshot_zxids()?,
+            witnesses: &self.witnesses()?,
             max_bytes,
             is_patient: false,
         };
@@ -443,6 +443,11 @@ impl Store {
             log::last_until(&*self.disk, &self.dirs.logs(), until, bookmark)
         });
         Ok(last?.map(|(_, time)| time))
+    }
+
+    fn witnesses(&self) -> Result<log::Witnesses, DiskError> {
+        let inherited = inherited::read(&*self.disk, &self.dirs.snapshots())?;
+        Ok(log::Witnesses::new(self.snapshot_zxids()?, inherited))
     }
 
     fn snapshot_zxids(&self) -> Result<Vec<Zxid>, DiskError> {
@@ -461,13 +466,13 @@ impl Store {
         visit: &mut dyn FnMut(Zxid, &[u8]) -> bool,
     ) -> Result<(), DiskError> {
         let _reading = self.readers.begin(from);
-        let (logs, snapshots) = (self.dirs.logs(), self.snapshot_zxids()?);
+        let (logs, witnesses) = (self.dirs.logs(), self.witnesses()?);
         self.bookmarks.with(from, |bookmark| {
             log::visit_range(
                 &*self.disk,
                 &logs,
                 from..=until,
-                &snapshots,
+                &witnesses,
                 bookmark,
                 visit,
             )

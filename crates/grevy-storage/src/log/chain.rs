@@ -7,24 +7,47 @@ use crate::mark::{self, MarkFound};
 use grevy_proto::Zxid;
 use std::path::Path;
 
+/// The snapshots, as witnesses of holes in the log. A server that takes a leader's snapshot may go on in its old log.
+#[derive(Debug, Default)]
+pub(crate) struct Witnesses {
+    /// The transactions at which there are snapshots.
+    pub(crate) snapshots: Vec<Zxid>,
+    /// The transaction from which on no snapshot has been purged.
+    complete_from: Zxid,
+}
+
+impl Witnesses {
+    /// Snapshots are purged oldest first, except for those of another server, up to the `inherited` zxid.
+    pub(crate) fn new(snapshots: Vec<Zxid>, inherited: Option<Zxid>) -> Self {
+        let own = snapshots.iter().filter(|at| Some(**at) > inherited);
+        let oldest = own.min().or_else(|| snapshots.iter().min());
+        Self {
+            complete_from: oldest.copied().unwrap_or_default(),
+            snapshots,
+        }
+    }
+}
+
 /// The transactions read so far. A new epoch may follow any transaction, so its zxid does not show that
 /// the old epoch had more of them. The ends of the files do, and so do snapshots.
 pub(super) struct Chain {
     last: Zxid,
     /// Transactions that the history is known to have: the ends of files, by the mark, and those of snapshots.
     known: Vec<Zxid>,
+    /// The transaction from which on these show every hole.
+    known_from: Zxid,
     /// Whether a file ended in damage since the last transaction.
     is_torn: bool,
 }
 
 impl Chain {
     /// Begins behind `last`. A leader's snapshot is in place before the log is removed, so a crash may leave a hole
-    /// that only one of the `snapshots` shows.
+    /// that only one of the `witnesses` shows.
     pub(super) fn new(
         disk: &dyn Disk,
         dir: &Path,
         last: Zxid,
-        snapshots: &[Zxid],
+        witnesses: &Witnesses,
     ) -> Result<Self, DiskError> {
         let ends = match mark::read(disk, dir)? {
             MarkFound::Whole(_, ends) => ends,
@@ -33,7 +56,8 @@ impl Chain {
         let ends = ends.iter().map(|end| end.zxid);
         Ok(Self {
             last,
-            known: ends.chain(snapshots.iter().copied()).collect(),
+            known: ends.chain(witnesses.snapshots.iter().copied()).collect(),
+            known_from: witnesses.complete_from,
             is_torn: false,
         })
     }
@@ -52,7 +76,8 @@ impl Chain {
     pub(super) fn goes_on_with(&mut self, next: Zxid) -> bool {
         let counts_on = self.last.0.checked_add(1) == Some(next.0);
         let is_between = |known: &Zxid| self.last < *known && *known < next;
-        let is_whole = || !self.is_torn && !self.known.iter().any(is_between);
+        let is_whole =
+            || !self.is_torn && self.last >= self.known_from && !self.known.iter().any(is_between);
         let goes_on = follows(self.last, next) && (counts_on || is_whole());
         self.last = next;
         self.is_torn = false;

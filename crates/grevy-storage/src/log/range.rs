@@ -2,7 +2,7 @@
 //! client that was away.
 
 use super::bookmarks::{self, Bookmark};
-use super::chain::Chain;
+use super::chain::{Chain, Witnesses};
 use super::files::files;
 use super::{Step, record};
 use crate::disk::{Disk, DiskError};
@@ -27,8 +27,7 @@ pub(crate) struct Range<'a> {
     pub(crate) after: Zxid,
     /// The last one to read.
     pub(crate) until: Zxid,
-    /// The transactions at which there are snapshots.
-    pub(crate) snapshots: &'a [Zxid],
+    pub(crate) witnesses: &'a Witnesses,
     /// Most bytes that all entries may have together.
     pub(crate) max_bytes: u64,
     /// Whether to read in pieces, with a rest after each.
@@ -187,8 +186,8 @@ fn try_walk(
     let Range { after, until, .. } = range;
     let files = files(disk, dir)?;
     let start = files.iter().rposition(|&file| file <= after).unwrap_or(0);
-    let mut anchored = range.snapshots.contains(&after) || after == Zxid::ZERO;
-    let mut chain = Chain::new(disk, dir, after, range.snapshots)?;
+    let mut anchored = range.witnesses.snapshots.contains(&after) || after == Zxid::ZERO;
+    let mut chain = Chain::new(disk, dir, after, range.witnesses)?;
     let mut pieces = range.is_patient.then(|| Pieces::new(PATIENCE));
     for &file in files.get(start..).unwrap_or_default() {
         let mut reader = bookmarks::open(disk, dir, file, *bookmark)?;
@@ -234,11 +233,11 @@ pub(crate) fn visit(
     disk: &dyn Disk,
     dir: &Path,
     zxids: RangeInclusive<Zxid>,
-    snapshots: &[Zxid],
+    witnesses: &Witnesses,
     bookmark: &mut Option<Bookmark>,
     visit: &mut dyn FnMut(Zxid, &[u8]) -> bool,
 ) -> Result<(), DiskError> {
-    match try_visit(disk, dir, zxids, snapshots, bookmark, visit) {
+    match try_visit(disk, dir, zxids, witnesses, bookmark, visit) {
         // The file was purged meanwhile, or may not be read.
         Err(error) if error.is_out_of_reach() => Ok(()),
         other => other,
@@ -249,13 +248,13 @@ fn try_visit(
     disk: &dyn Disk,
     dir: &Path,
     zxids: RangeInclusive<Zxid>,
-    snapshots: &[Zxid],
+    witnesses: &Witnesses,
     bookmark: &mut Option<Bookmark>,
     visit: &mut dyn FnMut(Zxid, &[u8]) -> bool,
 ) -> Result<(), DiskError> {
     let ((from, until), files) = (zxids.into_inner(), files(disk, dir)?);
     let start = files.iter().rposition(|&file| file <= from).unwrap_or(0);
-    let mut chain = Chain::new(disk, dir, from, snapshots)?;
+    let mut chain = Chain::new(disk, dir, from, witnesses)?;
     let mut has_begun = false;
     for &file in files.get(start..).unwrap_or_default() {
         let mut reader = bookmarks::open(disk, dir, file, *bookmark)?;

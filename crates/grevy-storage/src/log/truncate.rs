@@ -1,6 +1,6 @@
 //! Removes transactions from the end of the log.
 
-use super::chain::Chain;
+use super::chain::{Chain, Witnesses};
 use super::files::files;
 use super::{Log, LogError, LogReader, Step};
 use crate::disk::{DiskError, OpenMode};
@@ -61,7 +61,7 @@ impl Log {
     pub(crate) fn leads(&self, from: Zxid, to: Zxid) -> Result<bool, DiskError> {
         let files = self.files()?;
         let start = files.iter().rposition(|&file| file <= from).unwrap_or(0);
-        let mut chain = Chain::new(&*self.disk, &self.dir, from, &[])?;
+        let mut chain = Chain::new(&*self.disk, &self.dir, from, &Witnesses::default())?;
         for &file in files.get(start..).unwrap_or_default() {
             if file > to {
                 break;

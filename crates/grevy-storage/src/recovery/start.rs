@@ -460,11 +460,10 @@ impl Recovery<'_> {
         // Keep the ends of files that need not be read now, in case an older snapshot needs them
         // later.
         let first = ends.first().or(newest.as_ref()).map(|end| end.file);
-        let older = survey.ends.iter().filter(|end| {
-            survey.logs.binary_search(&end.file).is_ok()
-                && first.is_none_or(|first| end.file < first)
-        });
-        let mut all: Vec<End> = older.copied().collect();
+        let is_older = |end: &&End| first.is_none_or(|first| end.file < first);
+        let older: Vec<End> = survey.ends.iter().filter(is_older).copied().collect();
+        let base = history.snapshot.as_ref().map(|(_, zxid, _)| *zxid);
+        let mut all = needed_ends(&older, &survey.logs, base);
         all.extend(ends);
         let last = start.zxid().max(Zxid::ZERO);
         let file = match newest {
@@ -488,4 +487,17 @@ impl Recovery<'_> {
             _ => self.disk.sync_dir(self.logs),
         }
     }
+}
+
+/// Returns the `ends` of the `logs` that exist, and the last end in each gap behind one of these, up to the snapshot at `base`.
+/// Purging leaves such a gap behind inherited logs, and a new epoch would hide the gap.
+fn needed_ends(ends: &[End], logs: &[Zxid], base: Option<Zxid>) -> Vec<End> {
+    let is_there = |end: &End| logs.binary_search(&end.file).is_ok();
+    let is_in_gap = |end: &End| logs.first().is_some_and(|oldest| *oldest < end.file);
+    let is_needed = |(at, end): &(usize, &End)| {
+        let ends_gap = is_in_gap(end) && ends.get(at + 1).is_none_or(is_there);
+        is_there(end) || ends_gap && Some(end.zxid) <= base
+    };
+    let needed = ends.iter().enumerate().filter(is_needed);
+    needed.map(|(_, end)| *end).collect()
 }

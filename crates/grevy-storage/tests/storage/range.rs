@@ -4,6 +4,7 @@ use crate::support::*;
 use grevy_proto::{Encode, Epoch, SessionId, Zxid};
 use grevy_storage::disk::OpenMode;
 use grevy_storage::log::{LogReader, Step};
+use grevy_storage::purge::Order;
 use grevy_storage::snapshot::{SnapshotError, SnapshotWriter, Trailers};
 use grevy_storage::testing::MemDisk;
 use grevy_storage::{Compression, Disk, Opened, Rejected};
@@ -280,6 +281,75 @@ fn transactions_missing_before_an_epoch_end_a_stretch() {
         let copied = opened.store.copy_log(z(1, 2), z(3, 1), u64::MAX).unwrap();
         assert_eq!(copied, None, "{what}");
     }
+}
+
+/// A Java server goes on in the same log after a leader's snapshot. Only that snapshot shows the hole.
+#[test]
+fn no_stretch_crosses_an_epoch_where_snapshots_may_have_been_purged() {
+    let disk = MemDisk::new();
+    let zxids = [z(1, 1), z(1, 2), z(2, 1), z(2, 2), z(3, 1)];
+    disk.put(path("log.100000001"), &java_log(zxids, 50));
+    disk.put(path("snapshot.200000002"), &java_snapshot(z(2, 2)));
+    for name in ["acceptedEpoch", "currentEpoch"] {
+        disk.put(path(name), b"3");
+    }
+    let (Opened { store, .. }, _) = open(&disk).unwrap();
+    let read = |after, until| store.read_log(after, until, u64::MAX).unwrap();
+    assert_eq!(read(z(1, 1), z(2, 2)), None);
+    assert_eq!(store.copy_log(z(1, 1), z(2, 2), u64::MAX).unwrap(), None);
+    assert_eq!(read(z(1, 1), z(1, 2)).map(|it| it.len()), Some(1));
+    assert_eq!(read(z(2, 1), z(3, 1)).map(|it| it.len()), Some(2));
+}
+
+/// Inherited files up to (0, 2), and own ones of epoch 2. Those of epoch 1 are purged.
+fn purged_behind_inherited_files() -> MemDisk {
+    let disk = MemDisk::new();
+    disk.put(path("snapshot.0"), &java_snapshot(Zxid::ZERO));
+    disk.put(path("log.1"), &java_log([z(0, 1), z(0, 2)], 50));
+    let (mut opened, _) = open(&disk).unwrap();
+    opened.epochs.set_accepted(Epoch(2)).unwrap();
+    opened.epochs.set_current(Epoch(2)).unwrap();
+    opened.log.roll().unwrap();
+    for zxids in [[z(1, 1), z(1, 2)], [z(2, 1), z(2, 2)]] {
+        append(&mut opened.log, zxids);
+        if zxids[0] == z(1, 1) {
+            opened.log.roll().unwrap();
+        }
+    }
+    for zxid in [z(2, 3), z(2, 4), z(2, 5)] {
+        append(&mut opened.log, [zxid]);
+        opened.log.commit().unwrap();
+        snapshot(&opened.store, zxid).unwrap();
+    }
+    let order = Order {
+        inherited: false,
+        ..Order::all_but(3)
+    };
+    let removed = opened.store.purge_by(order).unwrap().removed;
+    assert_eq!(removed, [path("log.100000001")]);
+    disk
+}
+
+#[test]
+fn no_stretch_leads_from_inherited_logs_past_purged_ones() {
+    let disk = purged_behind_inherited_files();
+    drop(open(&disk).unwrap());
+    let (opened, _) = open(&disk).unwrap();
+    let read = || opened.store.read_log(z(0, 1), z(2, 5), u64::MAX).unwrap();
+    assert_eq!(read(), None);
+    // A server that does not sync has no mark.
+    disk.lose(path("grevy.durable"));
+    assert_eq!(read(), None);
+}
+
+#[test]
+fn no_start_leads_from_an_inherited_snapshot_past_purged_logs() {
+    let disk = purged_behind_inherited_files();
+    drop(open(&disk).unwrap());
+    for counter in 3..=5 {
+        disk.flip_bit(path(&format!("snapshot.20000000{counter}")), 3000);
+    }
+    assert!(look(&disk).is_err());
 }
 
 /// A body that parses: one session, no lists, no nodes.
