@@ -22,6 +22,10 @@ impl Node {
         self.announce_route();
         for mut waiting in all {
             if clients.with(waiting.client, |c| c.closing().is_some()) != Some(false) {
+                let (session, client) = (waiting.request.session, waiting.client);
+                if self.serving(session) == Some(client) {
+                    self.ignore_later_requests(clients, session, client);
+                }
                 continue;
             }
             match proposed.take_outcome_of(&waiting) {
@@ -79,14 +83,19 @@ impl Node {
         session: SessionId,
         client: ClientId,
     ) {
-        let heard = clients.with(client, |c| {
-            c.close(CloseReason::RequestLost);
-            c.heard()
-        });
-        if let Some(heard) = heard {
-            // Ignores what the client has sent behind the lost request, too.
-            self.client_closed(client, Some(session), heard);
-        }
+        clients.with(client, |c| c.close(CloseReason::RequestLost));
+        self.ignore_later_requests(clients, session, client);
+    }
+
+    /// Takes nothing more from a connection whose request was dropped. Another thread may still hold later ones (P1).
+    fn ignore_later_requests(
+        &mut self,
+        clients: &impl Clients,
+        session: SessionId,
+        client: ClientId,
+    ) {
+        let heard = clients.heard(client).unwrap_or_default();
+        self.client_closed(client, Some(session), heard);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::cluster;
 use crate::cluster::Cluster;
-use grevy_node::{ClientId, CloseReason};
+use grevy_node::{ClientId, Clients as _, CloseReason};
 use grevy_proto::{ErrorCode, OpCode, SessionId, Xid};
 use std::time::Duration;
 
@@ -246,6 +246,28 @@ fn late_requests_of_an_earlier_connection_take_no_effect() {
             assert!(!cluster.exists(at, &path), "{seed}");
         }
     }
+}
+
+#[test]
+fn a_late_write_takes_no_effect_if_the_one_before_was_dropped_with_the_leader() {
+    let (mut cluster, [leader, at, _]) = crate::turns::started(|_| ());
+    let client = crate::turns::open(&mut cluster, at);
+    cluster.held_up.insert((at, leader));
+    cluster.create(at, client, "/first");
+    let second = cluster::create_record("/second", 0);
+    cluster.late(at, client, OpCode::Create, &second, |cluster| {
+        cluster.call(at, |_, _, _, clients| {
+            clients.with(client, |it| it.close(CloseReason::NotServing));
+        });
+        cluster.kill(leader);
+        cluster.run_for(Duration::from_secs(1));
+        assert!(cluster.leader().is_some() && cluster.serves(at));
+    });
+    cluster.finish_all();
+    assert_eq!(
+        ["/first", "/second"].map(|it| cluster.exists(at, it)),
+        [false; 2]
+    );
 }
 
 /// If two connections name the same session at once, one gets it, and the other is told so.
