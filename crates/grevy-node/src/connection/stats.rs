@@ -55,6 +55,7 @@ impl ConnectionStats {
             let delay = u32::try_from(micros).unwrap_or(u32::MAX);
             self.last_latency = self.last_latency.saturating_add(delay);
             self.max_latency = self.max_latency.max(self.last_latency);
+            self.last_response = Time(self.last_response.0.saturating_add(micros));
             self.total_latency += micros.saturating_mul(replies);
         }
     }
@@ -89,5 +90,18 @@ impl ConnectionStats {
         self.last_zxid = zxid;
         self.last_response = now;
         self.last_latency = latency;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_delayed_reply_has_the_time_at_which_it_was_made() {
+        let mut stats = ConnectionStats::default();
+        stats.count_reply(OpCode::MultiRead, Xid(1), Zxid(1), Time(100), Time(100));
+        stats.delay(1, 300);
+        assert_eq!((stats.last_response, stats.last_latency), (Time(400), 300));
     }
 }

@@ -90,7 +90,7 @@ pub(super) async fn run(port: Option<Port>, router: Router, idle: Duration, part
                     open_files::ADVICE
                 );
                 let refusals = &parts.serving.refusals;
-                refusals.tell(None, "the admin server cannot accept", line);
+                refusals.remind("the admin server cannot accept", line);
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         }

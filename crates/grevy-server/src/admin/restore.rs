@@ -222,9 +222,8 @@ fn decide(parts: &Parts, wish: &Wish, loaded: Loaded) -> Result<Done, Refusal> {
         zxid,
         warning,
     } = loaded;
-    let origin = Origin::of(&tree, zxid, parts.clock.now().wall_ms);
-    let doubt = origin.doubt(&parts.tree.read_long().0);
-    if let Some(doubt) = doubt.filter(|_| !wish.is_foreign) {
+    let origin = (!wish.is_foreign).then(|| Origin::of(&tree, zxid, parts.clock.now().wall_ms));
+    if let Some(doubt) = origin.and_then(|it| it.doubt(&parts.tree.read_long().0)) {
         let text =
             format!("{doubt}. Nothing has changed. If this is right, add ?otherEnsemble=true");
         return Err(Refusal(StatusCode::CONFLICT, text));

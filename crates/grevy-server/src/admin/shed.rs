@@ -53,10 +53,12 @@ async fn percentage(body: Body) -> Result<usize, String> {
 /// other server knows.
 fn shed(parts: &Parts, percentage: usize) -> usize {
     let mut clients = parts.serving.clients.all();
-    let local: HashSet<_> = parts.driver.look_at_node(|node| {
+    let local: Vec<_> = parts.driver.look_at_node(|node| {
         let served = node.local_clock().served();
         served.map(|(_, client, _)| client).collect()
     });
+    // The set is built without the node's lock.
+    let local: HashSet<_> = local.into_iter().collect();
     clients.retain(|client| !local.contains(&client.id()));
     let is_chosen = |n: usize| (n + 1) * percentage / 100 > n * percentage / 100;
     let chosen = clients.iter().enumerate().filter(|(n, _)| is_chosen(*n));

@@ -76,7 +76,7 @@ pub async fn run(
                 // Usually, no file descriptors are left. Waiting clients are served when some are
                 // free.
                 let line = format!("cannot accept connections: {error}; {}", open_files::ADVICE);
-                shared.refusals.tell(None, "cannot accept", line);
+                shared.refusals.remind("cannot accept", line);
                 tokio::time::sleep(std::time::Duration::from_millis(100)).await;
             }
         }

@@ -38,6 +38,13 @@ impl Refusals {
         }
     }
 
+    /// Writes a line about a port that accepts nothing, once a minute. Its clients wait, and are not counted as refused.
+    pub(crate) fn remind(&self, cause: &'static str, line: impl Display) {
+        if self.0.lock().is_due(cause, Instant::now()) {
+            warn!("{line}");
+        }
+    }
+
     /// Logs all counts, because the server stops.
     pub(crate) fn sum_up_all(&self) {
         self.sum_up(Instant::now() + COUNTED);
@@ -53,6 +60,10 @@ impl Refusals {
 }
 
 impl Known {
+    fn is_due(&mut self, cause: &'static str, now: Instant) -> bool {
+        !self.causes.contains_key(&(None, cause)) && self.is_news(None, cause, now)
+    }
+
     fn is_news(&mut self, from: Option<IpAddr>, cause: &'static str, now: Instant) -> bool {
         if let Some(count) = self.causes.get_mut(&(from, cause)) {
             count.more += 1;
@@ -118,6 +129,15 @@ mod tests {
         assert_eq!(known.sums(start + COUNTED * 2).len(), 1);
         assert_eq!(known.sums(start + COUNTED * 3), [""; 0]);
         assert!(known.causes.is_empty());
+    }
+
+    #[test]
+    fn a_port_that_accepts_nothing_has_its_line_each_minute_and_no_count() {
+        let (mut known, start) = (Known::default(), Instant::now());
+        for now in [start, start + COUNTED] {
+            assert_eq!(known.sums(now), [""; 0]);
+            assert_eq!((0..600).filter(|_| known.is_due(CAUSE, now)).count(), 1);
+        }
     }
 
     #[test]

@@ -205,10 +205,13 @@ impl FromRequestParts<Admin> for Visitor {
             return Err(Refused::wrong("The connection has no address"));
         };
         let header = request.headers.get(AUTHORIZATION);
-        let header = header.map(|value| value.as_bytes());
-        let shown = request.extensions.get::<Shown>();
+        let header = header.map(|value| value.as_bytes().to_vec());
+        let shown = request.extensions.get::<Shown>().cloned();
         let told = auth::address(admin.parts(), &request.headers, address.ip());
-        let ids = auth::visitor(admin.parts(), header, told, shown);
+        let parts = admin.parts().clone();
+        // Checking a certificate against a long revocation list takes many milliseconds.
+        let ids =
+            apart(move || auth::visitor(&parts, header.as_deref(), told, shown.as_ref())).await;
         let ids = ids.map_err(|denied| {
             let text = match denied {
                 auth::Denied::Missing => "This server serves only users who sign in",

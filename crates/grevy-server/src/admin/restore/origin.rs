@@ -6,7 +6,7 @@ use grevy_proto::{SessionId, Stat, Zxid};
 use grevy_tree::Tree;
 use std::collections::BTreeSet;
 
-/// Most present znodes to look at, because writes wait meanwhile.
+/// Most present znodes to compare, because writes wait meanwhile. Ephemeral ones are passed over, and do not count.
 const MOST: usize = 1000;
 
 /// A backup, and where its history ends.

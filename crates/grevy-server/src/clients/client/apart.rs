@@ -187,8 +187,13 @@ impl Serve {
     /// Returns the reason if the connection is closing, and has sent its last output.
     pub(super) fn send_away(&self, cx: &mut Context<'_>) -> Option<CloseReason> {
         loop {
-            // The other thread sends what it adds.
-            let mut wire = self.client.wire_soon()?;
+            let Some(mut wire) = self.client.wire_soon() else {
+                // The thread for long requests sends what it adds. The node's thread may leave that to this task.
+                if !self.client.at_work.is_locked() {
+                    let _ = give_way::<()>(cx);
+                }
+                return None;
+            };
             match self.client.send(&mut wire).ok()? {
                 Sent::All => return wire.conn.closing().cloned(),
                 Sent::Some => drop(wire),
