@@ -23,7 +23,7 @@ impl Held {
         })
     }
 
-    /// Creates the directory again if somebody has deleted it. Call this again after an error.
+    /// Creates a deleted directory again. Call this again after an error.
     pub(crate) fn restore(&mut self, disk: &dyn Disk) -> Result<(), DiskError> {
         if (self.watch)() == Place::Deleted {
             let created = disk.create_dir(&self.dir);

@@ -16,6 +16,7 @@ mod reader;
 mod record;
 mod take_over;
 mod truncate;
+mod witnesses;
 mod writer;
 
 pub use ahead::Upkeep;
@@ -28,11 +29,11 @@ pub use writer::{Committed, Log, LogError, follows};
 
 pub(crate) use ahead::NEXT;
 pub(crate) use bookmarks::Bookmarks;
-pub(crate) use chain::Witnesses;
 pub(crate) use files::is_named_right;
 pub(crate) use range::{
     Range, copy as copy_range, last_until, read as read_range, visit as visit_range,
 };
 pub(crate) use record::time;
 pub(crate) use take_over::{COPY, open_own};
+pub(crate) use witnesses::Witnesses;
 pub(crate) use writer::Resume;

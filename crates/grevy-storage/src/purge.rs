@@ -90,15 +90,19 @@ pub fn purge(
 }
 
 /// Purges the directories of the server that calls it. Removes nothing before a snapshot of its own
-/// has been read back.
+/// has been read back. `note` is called with each file before its removal.
 pub(crate) fn purge_own(
     disk: &dyn Disk,
     dirs: &Dirs,
     order: Order,
     spared: Spared,
     read_back: &mut ReadBack,
+    note: &dyn Fn(&Path),
 ) -> Result<Purged, DiskError> {
-    let before = &mut |_: &Path| true;
+    let before = &mut |path: &Path| {
+        note(path);
+        true
+    };
     let mut purge = Purge::new(disk, dirs, order, before)?;
     purge.is_own = true;
     purge.spared = spared;
@@ -119,7 +123,14 @@ pub fn purge_stopped(disk: &dyn Disk, dirs: &Dirs, order: Order) -> Result<Purge
             Err(error) => return Err(error),
         }
     }
-    purge_own(disk, dirs, order, Spared::ALL, &mut ReadBack::default())
+    purge_own(
+        disk,
+        dirs,
+        order,
+        Spared::ALL,
+        &mut ReadBack::default(),
+        &|_| {},
+    )
 }
 
 /// Snapshots that were read to their end. They never change.

@@ -1,5 +1,6 @@
 //! The directories of one server, opened.
 
+mod reading;
 mod replace;
 
 pub use replace::Replaced;
@@ -7,7 +8,7 @@ pub use replace::Replaced;
 use crate::disk::{DirWatch, Disk, DiskError, DiskOp, OpenMode};
 use crate::epochs::Epochs;
 use crate::held::Held;
-use crate::log::{self, Bookmarks, Entries, Log, LogOptions, Part, Resume};
+use crate::log::{self, Bookmarks, Log, LogOptions, Resume};
 use crate::names;
 use crate::purge::{self, Order, Purged, ReadBack, Spared};
 use crate::readers::Readers;
@@ -107,6 +108,7 @@ pub struct Store {
     options: OpenOptions,
     readers: Readers,
     bookmarks: Bookmarks,
+    witnesses: Arc<Mutex<log::Witnesses>>,
     read_back: Arc<Mutex<ReadBack>>,
     /// Number of purges that somebody waits for.
     urgent_purges: Arc<AtomicUsize>,
@@ -160,6 +162,7 @@ impl Store {
             options,
             readers: Readers::default(),
             bookmarks: Bookmarks::default(),
+            witnesses: Arc::default(),
             read_back: Arc::new(Mutex::new(ReadBack::new(Arc::clone(&urgent_purges)))),
             urgent_purges,
             held: Arc::new(Mutex::new(held)),
@@ -238,6 +241,7 @@ impl Store {
         let (mut log, mut epochs, mut recovered) =
             recovered.map_err(|error| error.despite(&used, waived::path(&dir)))?;
         log.bookmarks = self.bookmarks.clone();
+        self.look_for_witnesses()?;
         recovered.notes.extend(Note::of_used(&used));
         waived::note(&*self.disk, &dir, self.options.clone())?;
         // A first promise removes the files, so these are newer than all promises.
@@ -366,119 +370,6 @@ impl Store {
         self.begun.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the transactions after `after` up to `until`, for a learner whose history ends at
-    /// `after`. `None` if the log does not prove that each of them follows the one before, or if
-    /// their entries have more than `max_bytes` together. The log may grow meanwhile, but must not
-    /// be truncated.
-    pub fn read_log(
-        &self,
-        after: Zxid,
-        until: Zxid,
-        max_bytes: u64,
-    ) -> Result<Option<Entries>, DiskError> {
-        self.read_log_within(after, until, max_bytes, usize::MAX)
-    }
-
-    /// Like [`Store::read_log`]; also `None` if there are more than `max_count` transactions.
-    pub fn read_log_within(
-        &self,
-        after: Zxid,
-        until: Zxid,
-        max_bytes: u64,
-        max_count: usize,
-    ) -> Result<Option<Entries>, DiskError> {
-        self.read_log_paced(after, until, max_bytes, max_count, false)
-    }
-
-    /// Like [`Store::read_log_within`]. `is_patient`: rests between pieces [leave the disk to others](crate::pace).
-    pub fn read_log_paced(
-        &self,
-        after: Zxid,
-        until: Zxid,
-        max_bytes: u64,
-        max_count: usize,
-        is_patient: bool,
-    ) -> Result<Option<Entries>, DiskError> {
-        let _reading = self.readers.begin(after);
-        let range = log::Range {
-            after,
-            until,
-            witnesses: &self.witnesses()?,
-            max_bytes,
-            is_patient,
-        };
-        let (logs, max_entry) = (self.dirs.logs(), self.options.log.max_entry);
-        self.bookmarks.with(after, |bookmark| {
-            log::read_range(&*self.disk, &logs, max_entry, max_count, range, bookmark)
-        })
-    }
-
-    /// Copies the transactions after `after` up to `until`, for a backup: as many as fit into
-    /// `max_bytes`, and at least one if there is any. `None` if the log does not prove that each of
-    /// them follows the one before, for example because the first ones were purged. All of them must
-    /// be committed. A copy that begins where a recent one ended does not read the log before that.
-    pub fn copy_log(
-        &self,
-        after: Zxid,
-        until: Zxid,
-        max_bytes: u64,
-    ) -> Result<Option<Part>, DiskError> {
-        let _reading = self.readers.begin(after);
-        let range = log::Range {
-            after,
-            until,
-            witnesses: &self.witnesses()?,
-            max_bytes,
-            is_patient: false,
-        };
-        self.bookmarks.with(after, |bookmark| {
-            log::copy_range(&*self.disk, &self.dirs.logs(), range, bookmark)
-        })
-    }
-
-    /// Returns when the last transaction up to `until` that the log has was decided, in ms since 1970.
-    pub fn decided_at(&self, until: Zxid) -> Result<Option<i64>, DiskError> {
-        let _reading = self.readers.begin(until);
-        let last = self.bookmarks.with(until, |bookmark| {
-            log::last_until(&*self.disk, &self.dirs.logs(), until, bookmark)
-        });
-        Ok(last?.map(|(_, time)| time))
-    }
-
-    fn witnesses(&self) -> Result<log::Witnesses, DiskError> {
-        let inherited = inherited::read(&*self.disk, &self.dirs.snapshots())?;
-        Ok(log::Witnesses::new(self.snapshot_zxids()?, inherited))
-    }
-
-    fn snapshot_zxids(&self) -> Result<Vec<Zxid>, DiskError> {
-        let found = snapshot::candidates(&self.disk.list(&self.dirs.snapshots())?);
-        let named = found.into_iter().filter(|candidate| candidate.named);
-        Ok(named.map(|candidate| candidate.zxid).collect())
-    }
-
-    /// Calls `visit` with the transactions from `from` on, up to `until`, each following the one before.
-    /// If the log does not reach back to `from`, begins with its first transaction. Ends early where
-    /// the log has a hole, or if `visit` returns false. The log may grow meanwhile.
-    pub fn visit_log(
-        &self,
-        from: Zxid,
-        until: Zxid,
-        visit: &mut dyn FnMut(Zxid, &[u8]) -> bool,
-    ) -> Result<(), DiskError> {
-        let _reading = self.readers.begin(from);
-        let (logs, witnesses) = (self.dirs.logs(), self.witnesses()?);
-        self.bookmarks.with(from, |bookmark| {
-            log::visit_range(
-                &*self.disk,
-                &logs,
-                from..=until,
-                &witnesses,
-                bookmark,
-                visit,
-            )
-        })
-    }
-
     /// Removes the `initialize` files, so that the server cannot begin a second time. Must be
     /// called once the first snapshot of an empty server is in place. A member keeps them until it
     /// promises something.
@@ -529,6 +420,7 @@ impl Store {
             order,
             spared,
             &mut self.read_back(),
+            &|path| self.note_purged(path),
         );
         self.urgent_purges.fetch_sub(urgent, Ordering::Relaxed);
         purged

@@ -1,32 +1,12 @@
 //! Reads log files one after the other, and notices where transactions between them are missing.
 
 use super::reader::Ending;
+use super::witnesses::Witnesses;
 use super::writer::follows;
 use crate::disk::{Disk, DiskError};
 use crate::mark::{self, MarkFound};
 use grevy_proto::Zxid;
 use std::path::Path;
-
-/// The snapshots, as witnesses of holes in the log. A server that takes a leader's snapshot may go on in its old log.
-#[derive(Debug, Default)]
-pub(crate) struct Witnesses {
-    /// The transactions at which there are snapshots.
-    pub(crate) snapshots: Vec<Zxid>,
-    /// The transaction from which on no snapshot has been purged.
-    complete_from: Zxid,
-}
-
-impl Witnesses {
-    /// Snapshots are purged oldest first, except for those of another server, up to the `inherited` zxid.
-    pub(crate) fn new(snapshots: Vec<Zxid>, inherited: Option<Zxid>) -> Self {
-        let own = snapshots.iter().filter(|at| Some(**at) > inherited);
-        let oldest = own.min().or_else(|| snapshots.iter().min());
-        Self {
-            complete_from: oldest.copied().unwrap_or_default(),
-            snapshots,
-        }
-    }
-}
 
 /// The transactions read so far. A new epoch may follow any transaction, so its zxid does not show that
 /// the old epoch had more of them. The ends of the files do, and so do snapshots.
@@ -56,7 +36,7 @@ impl Chain {
         let ends = ends.iter().map(|end| end.zxid);
         Ok(Self {
             last,
-            known: ends.chain(witnesses.snapshots.iter().copied()).collect(),
+            known: ends.chain(witnesses.zxids()).collect(),
             known_from: witnesses.complete_from,
             is_torn: false,
         })

@@ -2,8 +2,9 @@
 //! client that was away.
 
 use super::bookmarks::{self, Bookmark};
-use super::chain::{Chain, Witnesses};
+use super::chain::Chain;
 use super::files::files;
+use super::witnesses::Witnesses;
 use super::{Step, record};
 use crate::disk::{Disk, DiskError};
 use crate::header;

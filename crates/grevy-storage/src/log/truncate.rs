@@ -1,7 +1,8 @@
 //! Removes transactions from the end of the log.
 
-use super::chain::{Chain, Witnesses};
+use super::chain::Chain;
 use super::files::files;
+use super::witnesses::Witnesses;
 use super::{Log, LogError, LogReader, Step};
 use crate::disk::{DiskError, OpenMode};
 use crate::header;

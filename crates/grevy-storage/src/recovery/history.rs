@@ -24,6 +24,9 @@ pub(super) struct History {
     /// Whether the snapshot contained parts of transactions that the log lacks. Then no snapshot on
     /// the disk has exactly this state.
     pub(super) is_fuzzy: bool,
+    /// Names of snapshots that a Java server left unfinished, and whose zxids no replayed record has. Once the mark is
+    /// beyond such a zxid, the file would look like damage that no log makes up for.
+    pub(super) abandoned: Vec<String>,
 }
 
 /// Results so far.
@@ -34,6 +37,8 @@ struct Search {
     unfit: Vec<(PathBuf, String)>,
     /// The zxids of newer snapshots that do not load.
     newer: Vec<Zxid>,
+    /// Newer snapshots that were never finished.
+    unfinished: Vec<Candidate>,
     /// The newest snapshot, if there is a hole in the log behind it, which a copy under another name
     /// may bridge.
     hole: Option<Candidate>,
@@ -48,7 +53,8 @@ struct Search {
 
 /// Result of loading a snapshot.
 enum Loaded {
-    Whole(SnapshotInfo, Box<Replayed>),
+    /// The last part is [`History::abandoned`].
+    Whole(SnapshotInfo, Box<Replayed>, Vec<String>),
     /// The snapshot contains parts of transactions up to the first zxid, and the log ends before,
     /// at the second.
     Fuzzy(Zxid, Zxid),
@@ -115,7 +121,7 @@ impl Recovery<'_> {
                 other => other?,
             };
             match loaded {
-                Loaded::Whole(info, replayed) => {
+                Loaded::Whole(info, replayed, abandoned) => {
                     // An older state lacks changes that the newer snapshot contains.
                     let fuzzy = search.fuzzy.as_ref();
                     if fuzzy.is_some_and(|(_, needed)| *needed > replayed.last) {
@@ -129,6 +135,7 @@ impl Recovery<'_> {
                         snapshot: Some((path, candidate.zxid, info)),
                         is_fuzzy: replayed.has_skipped || is_doubtful,
                         replayed: *replayed,
+                        abandoned,
                         passed_over: search.passed_over,
                         unfit: search.unfit,
                     });
@@ -207,6 +214,7 @@ impl Recovery<'_> {
             passed_over: search.passed_over,
             unfit: search.unfit,
             is_fuzzy: false,
+            abandoned: Vec::new(),
         })
     }
 
@@ -247,10 +255,14 @@ impl Recovery<'_> {
         }
         match !was_whole && disk.open(&path, OpenMode::Read)?.is_empty()? {
             true => survey.discard(path),
-            false => survey.notes.push(Note::SnapshotSkipped {
-                path,
-                why: why.to_owned(),
-            }),
+            false => {
+                let is_unfinished = !was_whole && candidate.named;
+                search
+                    .unfinished
+                    .extend(is_unfinished.then(|| candidate.clone()));
+                let why = why.to_owned();
+                survey.notes.push(Note::SnapshotSkipped { path, why });
+            }
         }
         Ok(None)
     }
@@ -290,6 +302,7 @@ impl Recovery<'_> {
                 Trust::Waived => Vec::new(),
                 _ => search.newer.clone(),
             },
+            unfinished: search.unfinished.clone(),
         };
         // An operator who accepts a loss has learnt before that no copy bridges the hole.
         let accepts = survey.trust == Trust::Waived && !self.options.member;
@@ -305,6 +318,7 @@ impl Recovery<'_> {
                 "no log leads from it to {missed}, where a newer snapshot stands"
             )));
         }
+        let abandoned = through.unfinished.into_iter().map(|it| it.name).collect();
         let is_own = survey.mark.is_some_and(|mark| mark.zxid >= candidate.zxid) && has_name;
         if holds.is_none() && !is_own {
             // Servers before 3.6 do not write the snapshot's last zxid, but its znodes tell it.
@@ -322,7 +336,7 @@ impl Recovery<'_> {
         // A snapshot taken during writes is consistent only once the last of these is replayed.
         Ok(match holds {
             Some(needed) if needed > replayed.last => Loaded::Fuzzy(needed, replayed.last),
-            _ => Loaded::Whole(info, Box::new(replayed)),
+            _ => Loaded::Whole(info, Box::new(replayed), abandoned),
         })
     }
 
@@ -391,6 +405,7 @@ impl Recovery<'_> {
             passed_over: None,
             unfit: search.unfit,
             is_fuzzy: true,
+            abandoned: Vec::new(),
         })
     }
 
@@ -564,6 +579,8 @@ struct Through<'a> {
     visitor: &'a mut dyn Recover,
     /// The zxids that have not come yet.
     stations: Vec<Zxid>,
+    /// The unfinished snapshots whose zxids have not come yet.
+    unfinished: Vec<Candidate>,
 }
 
 impl Recover for Through<'_> {
@@ -581,6 +598,7 @@ impl Recover for Through<'_> {
 
     fn txn(&mut self, zxid: Zxid, entry: &[u8]) -> Result<(), Rejected> {
         self.stations.retain(|station| *station != zxid);
+        self.unfinished.retain(|snapshot| snapshot.zxid != zxid);
         self.visitor.txn(zxid, entry)
     }
 }

@@ -370,6 +370,10 @@ impl Recovery<'_> {
                 removed => removed?,
             }
         }
+        for name in &history.abandoned {
+            apart::rename(disk, self.snapshots, name)?;
+            disk.sync_dir(self.snapshots)?;
+        }
         for &file in &history.replayed.apart {
             apart::rename(disk, self.logs, &names::log(file))?;
         }

@@ -58,6 +58,7 @@ impl Store {
         let keep_until = self.keep_until(replaced).map_err(LogError::Disk)?;
         self.retire_snapshots(last, keep_until, |_, holds| holds.is_none_or(|at| at > to))
             .map_err(LogError::Disk)?;
+        self.look_for_witnesses().map_err(LogError::Disk)?;
         Ok(log.end_at(to, keep_until)?)
     }
 
@@ -142,12 +143,14 @@ impl Store {
         let end = kept.last().map_or(zxid, |(last, _)| *last);
         if end > zxid && log.leads(zxid, end)? {
             retire(Zxid(i64::MAX))?;
+            self.look_for_witnesses()?;
             return log.end_at(end, keep_until);
         }
         // Later snapshots go after the log. Its oldest file may have no other snapshot to start from.
         retire(zxid)?;
         log.begin_at(zxid, keep_until)?;
         retire(Zxid(i64::MAX))?;
+        self.look_for_witnesses()?;
         // Those in `kept` were reported as written, but the files lack them.
         for (zxid, entry) in kept {
             log.append(zxid, entry)?;

@@ -302,7 +302,7 @@ fn no_stretch_crosses_an_epoch_where_snapshots_may_have_been_purged() {
 }
 
 /// Inherited files up to (0, 2), and own ones of epoch 2. Those of epoch 1 are purged.
-fn purged_behind_inherited_files() -> MemDisk {
+fn purged_behind_inherited_files() -> (MemDisk, Opened) {
     let disk = MemDisk::new();
     disk.put(path("snapshot.0"), &java_snapshot(Zxid::ZERO));
     disk.put(path("log.1"), &java_log([z(0, 1), z(0, 2)], 50));
@@ -321,30 +321,54 @@ fn purged_behind_inherited_files() -> MemDisk {
         opened.log.commit().unwrap();
         snapshot(&opened.store, zxid).unwrap();
     }
+    let whole = opened.store.read_log(z(0, 1), z(2, 5), u64::MAX).unwrap();
+    assert_eq!(whole.map(|it| it.len()), Some(8));
     let order = Order {
         inherited: false,
         ..Order::all_but(3)
     };
     let removed = opened.store.purge_by(order).unwrap().removed;
     assert_eq!(removed, [path("log.100000001")]);
-    disk
+    (disk, opened)
 }
 
 #[test]
 fn no_stretch_leads_from_inherited_logs_past_purged_ones() {
-    let disk = purged_behind_inherited_files();
-    drop(open(&disk).unwrap());
-    let (opened, _) = open(&disk).unwrap();
-    let read = || opened.store.read_log(z(0, 1), z(2, 5), u64::MAX).unwrap();
-    assert_eq!(read(), None);
-    // A server that does not sync has no mark.
-    disk.lose(path("grevy.durable"));
-    assert_eq!(read(), None);
+    for has_restarted in [false, true] {
+        let (disk, mut opened) = purged_behind_inherited_files();
+        if has_restarted {
+            drop(opened);
+            opened = open(&disk).unwrap().0;
+        }
+        let read = || opened.store.read_log(z(0, 1), z(2, 5), u64::MAX).unwrap();
+        assert_eq!(read(), None);
+        // A server that does not sync has no mark.
+        disk.lose(path("grevy.durable"));
+        assert_eq!(read(), None);
+    }
+}
+
+#[test]
+fn a_log_that_is_spared_for_a_backup_is_read_across_an_epoch_without_its_snapshots() {
+    let (_disk, mut opened) = scene(false);
+    for zxid in (4..8).map(|n| z(3, n)) {
+        append(&mut opened.log, [zxid]);
+        opened.log.roll().unwrap();
+        snapshot(&opened.store, zxid).unwrap();
+    }
+    let order = Order {
+        until: z(1, 4),
+        ..Order::all_but(3)
+    };
+    let removed = opened.store.purge_sparing(order, 0).unwrap().removed;
+    assert!(removed.contains(&path("snapshot.100000003")));
+    let part = opened.store.copy_log(z(1, 4), z(3, 7), u64::MAX).unwrap();
+    assert_eq!(part.map(|it| it.last), Some(z(3, 7)));
 }
 
 #[test]
 fn no_start_leads_from_an_inherited_snapshot_past_purged_logs() {
-    let disk = purged_behind_inherited_files();
+    let disk = purged_behind_inherited_files().0;
     drop(open(&disk).unwrap());
     for counter in 3..=5 {
         disk.flip_bit(path(&format!("snapshot.20000000{counter}")), 3000);

@@ -561,6 +561,20 @@ fn an_epoch_file_that_ends_within_its_number_counts_as_damaged() {
 }
 
 #[test]
+fn a_snapshot_that_a_java_server_left_unfinished_stops_no_later_start() {
+    let disk = java(&[
+        ("log.100000001", java_log([z(1, 1), z(1, 2)], 0)),
+        ("snapshot.200000000", java_snapshot(z(2, 0))[..300].to_vec()),
+        ("log.300000001", java_log([z(3, 1)], 0)),
+        ("acceptedEpoch", b"3".to_vec()),
+        ("currentEpoch", b"3".to_vec()),
+    ]);
+    for _ in 0..2 {
+        assert_eq!(look(&disk).unwrap().0.start.zxid(), z(3, 1));
+    }
+}
+
+#[test]
 fn snapshots_that_do_not_load() {
     let damaged = |zxid: Zxid| {
         let mut snapshot = java_snapshot(zxid);
