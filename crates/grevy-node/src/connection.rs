@@ -622,7 +622,7 @@ impl Connection {
     fn append_reply(&mut self, header: ReplyHeader, record: impl FnOnce(&mut Vec<u8>)) {
         let before = self.output.len();
         encode_reply(header, self.output.tail(), record);
-        self.answers.add(before, self.output.len());
+        self.count_answer(before);
         self.stats.sent += 1;
     }
 }

@@ -119,7 +119,7 @@ impl Connection {
         if let Some(gap) = gap {
             self.output.fill(gap);
         }
-        self.answers.add(before, self.output.len());
+        self.count_answer(before);
         self.limit_long_paths(record.len(), view);
         self.stats.count_reply(op, xid, zxid, received, view.now);
         if let Some(notebook) = &mut self.notebook {
@@ -197,7 +197,7 @@ impl Connection {
                 audit.answer(op, code, &out[start..]);
             }
         });
-        self.answers.add(before, self.output.len());
+        self.count_answer(before);
         self.stats
             .count_reply(op, xid, zxid, request.received, view.now);
         self.note(

@@ -127,7 +127,7 @@ impl Connection {
             let out = out.unwrap_or(&mut self.output).tail();
             set_watches::append_missed(Zxid(-1), kind, path, out, &mut self.stats);
         });
-        self.answers.add(before, self.output.len());
+        self.count_answer(before);
         true
     }
 }

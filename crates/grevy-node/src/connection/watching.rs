@@ -42,7 +42,9 @@ impl Connection {
         if self.hold_events(frames, limit) {
             return;
         }
-        let before = self.events.min(self.output.len());
+        let before = self
+            .events
+            .min(self.answers.events_among(self.output.len()));
         if before > limit {
             return self.cut_off(before);
         }
@@ -56,6 +58,13 @@ impl Connection {
         self.answers.add_events(frames.bytes.len());
         self.output.add_events(frames);
         self.stats.count_events(frames.count, frames.bytes.len());
+    }
+
+    /// Notes an answer that was added behind so many bytes of output.
+    #[inline]
+    pub(super) fn count_answer(&mut self, before: usize) {
+        self.events = self.events.min(self.answers.events_among(before));
+        self.answers.add(before, self.output.len());
     }
 
     /// Keeps events back while the client has yet to get those that it has missed. Returns whether that is so.

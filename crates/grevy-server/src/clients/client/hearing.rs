@@ -113,7 +113,11 @@ impl Client {
     /// Notes when the client last took a part of a long answer. The system tells that only until later bytes are delivered.
     /// Events prove nothing: the system of a frozen client takes them for a long time.
     pub(super) fn note_download(&self, wire: &mut Wire) {
-        if wire.download.is_last_delivered(|| unsent(&self.socket))
+        // Bytes count as sent once they are encrypted.
+        let encrypted = wire.tls.as_ref().map_or(0, |tls| tls.held() as u32);
+        if wire
+            .download
+            .is_last_delivered(|| Some(unsent(&self.socket)? + encrypted))
             && let Some(time) = since_delivery(&self.socket).and_then(|ago| self.time_before(ago))
         {
             wire.download.delivered = time;
