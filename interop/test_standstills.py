@@ -68,12 +68,12 @@ def test_a_handshake_that_waited_for_a_frozen_server_is_answered(new_server):
 def test_a_handshake_that_comes_during_a_short_pause_saves_its_session(new_server):
     server = new_server(kind="grevy", config={"tickTime": "100"}).start()
     with Wire(server.port) as first:
-        first.connect(timeout=400)
+        first.connect(timeout=700)
     with frozen(server):
         second = Wire(server.port)
         second.send_frame(records.connect(session=first.session.id, password=first.session.password))
-        # The session is due meanwhile, and the server does not count the pause as one.
-        time.sleep(0.6)
+        # The session is due meanwhile, and the pause is mostly too short to count as one.
+        time.sleep(0.85)
     with second:
         assert read_session(second.receive_frame()).id == first.session.id
 

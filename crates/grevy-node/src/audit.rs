@@ -184,7 +184,7 @@ impl Audit {
             if self.asked.is_empty() && self.asked.capacity() > IDLE_ROOM {
                 self.asked = VecDeque::new();
             }
-            // The list may wait long in a queue, and mostly has one entry. Growing by itself, it would have room for four.
+            // The list may wait long in a queue, and mostly has one entry. The first push would make room for four.
             if self.answered.is_empty() {
                 self.answered.reserve_exact(1);
             }

@@ -4,7 +4,7 @@
 //! session ends, and clients are best off where they are. Followers therefore tell the other servers while they miss their
 //! leader. A learner counts as cut off if those that tell nothing are a quorum together with the leader.
 //!
-//! A quorum may also have left the leader, whose end a follower has missed. The next leader would not wait for that follower, which therefore leaves, too.
+//! A quorum may also have left the leader, whose end a follower has missed. That follower leaves, too, so that its clients can stay.
 
 use crate::clients::Clients;
 use crate::connection::CloseReason;
@@ -159,7 +159,7 @@ impl Node {
         }
     }
 
-    /// The time for which a leader awaits the report of a silent learner, unless that is more than twice a session's timeout.
+    /// The time for which a leader awaits the report of a silent learner. No session waits for more than twice its timeout.
     pub(crate) fn wait_for_reports(&self) -> Duration {
         let silence = self.peer.longest_silence();
         silence.max(self.wait_for_lost_learner())

@@ -1,7 +1,7 @@
 //! A new leader's wait for *stragglers*: learners that may have missed the end of the last leader.
 //!
 //! Such a learner holds its clients for as long as the last leader [would have waited](crate::cut_off) for its reports.
-//! The new leader cannot know these clients, and keeps all sessions for that long which no server has named.
+//! The new leader cannot know these clients, so all sessions that no server has named last equally long.
 
 use crate::node::Node;
 use crate::session_clock::Unnamed;

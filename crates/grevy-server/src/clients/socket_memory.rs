@@ -102,8 +102,8 @@ impl SocketMemory {
         let has_place = ended.iter().filter(|it| it.socket.is_some()).count() < MOST_OPEN;
         let socket = socket.filter(|_| has_place);
         let socket = socket.and_then(|it| SockRef::from(it).try_clone().ok());
-        // The stream must end for the client, although the socket stays open.
-        let socket = socket.filter(|it| it.shutdown(Shutdown::Write).is_ok());
+        // The connection must end for the client in both directions, although the socket stays open.
+        let socket = socket.filter(|it| it.shutdown(Shutdown::Both).is_ok());
         ended.push(Ended { loan, due, socket });
     }
 
@@ -241,7 +241,7 @@ impl Buffers {
     }
 }
 
-/// Whether the client has reset the socket, or closing it will. A reset drops all output.
+/// Whether the client has reset the socket, or the server's close will. A reset drops all output.
 fn ends_with_reset(socket: &TcpStream) -> bool {
     let linger = SockRef::from(socket).linger();
     socket.peer_addr().is_err()

@@ -36,18 +36,21 @@ pub async fn has_room(config: Config) {
 /// `may_be_missing`: before the first start, the directories need not exist. Later, a missing
 /// directory means that the disk is missing.
 pub async fn takes_writes(disk: Arc<dyn Disk>, dirs: Dirs, may_be_missing: bool, purge: Purge) {
-    wait_until(move || match check(&*disk, &dirs, &*purge) {
-        Ok(()) => true,
-        Err(error) => may_be_missing && error.is_not_found(),
-    })
+    wait_until(
+        move || match with_room(&*disk, &dirs, &*purge, || room::check(&*disk, &dirs)) {
+            Ok(()) => true,
+            Err(error) => may_be_missing && error.is_not_found(),
+        },
+    )
     .await;
 }
 
 /// Like [`takes_writes`], for a server that has run. Creates directories again that somebody has deleted to make room.
 pub(super) async fn store_takes_writes(store: Store, purge: Purge) {
     wait_until(move || {
-        let checked = || check(&**store.disk(), store.dirs(), &*purge);
-        store.restore_dirs().and_then(|()| checked()).is_ok()
+        let (disk, dirs) = (&**store.disk(), store.dirs());
+        let attempt = || store.restore_dirs().and_then(|()| room::check(disk, dirs));
+        with_room(disk, dirs, &*purge, attempt).is_ok()
     })
     .await;
 }
@@ -62,11 +65,15 @@ async fn wait_until(is_ready: impl Fn() -> bool + Clone + Send + 'static) {
     }
 }
 
-/// Checks whether a server could write. Deletes superseded files and copies of replaced data if they
-/// keep the disk full.
-fn check(disk: &dyn Disk, dirs: &Dirs, purge: &dyn Fn() -> bool) -> Result<(), DiskError> {
+/// Makes an `attempt` to write. Deletes superseded files and copies of replaced data if they keep the disk full.
+fn with_room(
+    disk: &dyn Disk,
+    dirs: &Dirs,
+    purge: &dyn Fn() -> bool,
+    attempt: impl Fn() -> Result<(), DiskError>,
+) -> Result<(), DiskError> {
     loop {
-        match room::check(disk, dirs) {
+        match attempt() {
             Err(error) if error.is_full() && purge() => {}
             Err(error) if copies::make_room(disk, dirs, &error) => {}
             checked => return checked,

@@ -11,8 +11,8 @@ use tracing::warn;
 
 /// Longest time for a search. Whoever needs more log than that reads anew, which is faster then.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// Longest time for which the answers of one search wait for room, and the time between two looks.
-const WAIT_FOR_ROOM: Duration = Duration::from_secs(1);
+/// Longest time for which the answers of one round wait for room, and the time between two looks.
+const WAIT_FOR_ROOM: Duration = Duration::from_millis(250);
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 /// Bytes of records between two looks at the clock.
 const MUCH: usize = 4096;
@@ -75,12 +75,13 @@ fn run(shared: &Shared) {
         let (mut first, is_late) = search(shared, begin(asks));
         // Clients that were away for a moment do not pay for those that are far behind.
         let unreached = is_late.then(|| first.take_unreached());
-        tell(shared, first);
+        let mut waited = tell(shared, first, WAIT_FOR_ROOM);
         if let Some(asks) = unreached.filter(|asks| !asks.is_empty()) {
-            tell(shared, search(shared, begin(asks)).0);
+            let (second, _) = search(shared, begin(asks));
+            waited += tell(shared, second, WAIT_FOR_ROOM - waited);
         }
         // Half of the time is for others, however often clients ask.
-        std::thread::sleep(start.elapsed().min(2 * PATIENCE));
+        std::thread::sleep(start.elapsed().saturating_sub(waited).min(2 * PATIENCE));
     }
 }
 
@@ -106,20 +107,23 @@ fn search(shared: &Shared, mut search: Search) -> (Search, bool) {
 }
 
 /// Hands out the answers, the shortest first. Each is a copy, so that all together can be far larger than the search.
-fn tell(shared: &Shared, search: Search) {
-    let end = Instant::now() + WAIT_FOR_ROOM;
+/// Returns the part of the `patience` that has gone into waiting for room.
+fn tell(shared: &Shared, search: Search, patience: Duration) -> Duration {
+    let mut waited = Duration::ZERO;
     let mut answers = search.finish();
     answers.sort_by_cached_key(Found::bytes);
     for mut found in answers {
         let bytes = found.bytes();
         while !shared.node.has_room_for(found.client, bytes) {
-            if Instant::now() >= end {
+            if waited + LOOK_AGAIN > patience {
                 // The client reads anew, and waits in line like any reader.
                 found.events = None;
                 break;
             }
             std::thread::sleep(LOOK_AGAIN);
+            waited += LOOK_AGAIN;
         }
         shared.node.looked_back(found);
     }
+    waited
 }

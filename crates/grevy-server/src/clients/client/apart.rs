@@ -188,7 +188,7 @@ impl Serve {
     pub(super) fn send_away(&self, cx: &mut Context<'_>) -> Option<CloseReason> {
         loop {
             let Some(mut wire) = self.client.wire_soon() else {
-                // The thread for long requests sends what it adds. The node's thread may leave that to this task.
+                // The thread for long requests sends its own output. The node's thread may leave the sending to this task.
                 if !self.client.at_work.is_locked() {
                     let _ = give_way::<()>(cx);
                 }
