@@ -187,7 +187,8 @@ fn try_walk(
     let Range { after, until, .. } = range;
     let files = files(disk, dir)?;
     let start = files.iter().rposition(|&file| file <= after).unwrap_or(0);
-    let mut anchored = range.witnesses.snapshots.contains(&after) || after == Zxid::ZERO;
+    let snapshots = &range.witnesses.snapshots;
+    let mut anchored = snapshots.contains(&after) || after == Zxid::ZERO && snapshots.is_empty();
     let mut chain = Chain::new(disk, dir, after, range.witnesses)?;
     let mut pieces = range.is_patient.then(|| Pieces::new(PATIENCE));
     for &file in files.get(start..).unwrap_or_default() {

@@ -1,7 +1,7 @@
 //! Files that show holes in the log which a new epoch would hide.
 //!
 //! A Java server goes on in its old log after a leader's snapshot, and so does Grevy after a crash at the wrong moment.
-//! Purging leaves a gap behind inherited logs. A running server remembers the files that it purges, and so loses no witness.
+//! Purging leaves a gap behind inherited logs. A running server remembers the snapshots of its start, and the last log that it has purged.
 
 use grevy_proto::Zxid;
 

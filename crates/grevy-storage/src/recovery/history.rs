@@ -24,7 +24,7 @@ pub(super) struct History {
     /// Whether the snapshot contained parts of transactions that the log lacks. Then no snapshot on
     /// the disk has exactly this state.
     pub(super) is_fuzzy: bool,
-    /// Names of snapshots that a Java server left unfinished, and whose zxids no replayed record has. Once the mark is
+    /// Names of snapshots that are unfinished, as a Java server may leave them, and whose zxids no replayed record has. Once the mark is
     /// beyond such a zxid, the file would look like damage that no log makes up for.
     pub(super) abandoned: Vec<String>,
 }
@@ -210,11 +210,11 @@ impl Recovery<'_> {
         }
         Ok(History {
             snapshot: None,
+            abandoned: unfinished_after(&search.unfinished, replayed.last),
             replayed,
             passed_over: search.passed_over,
             unfit: search.unfit,
             is_fuzzy: false,
-            abandoned: Vec::new(),
         })
     }
 
@@ -401,11 +401,11 @@ impl Recovery<'_> {
         }
         Ok(History {
             snapshot: Some((path, end, info)),
+            abandoned: unfinished_after(&search.unfinished, end.max(replayed.last)),
             replayed,
             passed_over: None,
             unfit: search.unfit,
             is_fuzzy: true,
-            abandoned: Vec::new(),
         })
     }
 
@@ -601,6 +601,12 @@ impl Recover for Through<'_> {
         self.unfinished.retain(|snapshot| snapshot.zxid != zxid);
         self.visitor.txn(zxid, entry)
     }
+}
+
+/// Returns the names of the `unfinished` snapshots behind the `last` transaction.
+fn unfinished_after(unfinished: &[Candidate], last: Zxid) -> Vec<String> {
+    let later = unfinished.iter().filter(|it| it.zxid > last);
+    later.map(|it| it.name.clone()).collect()
 }
 
 /// Takes records only to count them.

@@ -119,6 +119,16 @@ impl Recovery<'_> {
             // There is no history that they could continue.
             Start::Empty | Start::Unknown => Zxid(i64::MAX),
         };
+        for note in &mut survey.notes {
+            if let Note::SnapshotSkipped { path, why } = note
+                && let Some(name) = history.abandoned.iter().find(|name| path.ends_with(name))
+            {
+                *why = format!(
+                    "{why}. A start renames the file to grevy.apart.{name}. If it was cut short by a copy, put the whole \
+                     file back, because the log does not lead to its zxid"
+                );
+            }
+        }
         // Only a leader can tell whether it had removed their transactions.
         survey.incomplete |= history.replayed.is_doubtful || history.replayed.has_skipped;
         let is_in_the_way = |name: &String| {

@@ -367,6 +367,23 @@ fn a_log_that_is_spared_for_a_backup_is_read_across_an_epoch_without_its_snapsho
 }
 
 #[test]
+fn no_copy_from_the_beginning_passes_over_an_epoch_that_another_process_has_purged() {
+    let (disk, opened) = scene(false);
+    snapshot(&opened.store, z(3, 3)).unwrap();
+    let snapshots = ["snapshot.0", "snapshot.100000003"];
+    for name in snapshots
+        .into_iter()
+        .chain(["log.100000001", "log.100000004"])
+    {
+        disk.lose(path(name));
+    }
+    // A server that does not sync has no mark.
+    disk.lose(path("grevy.durable"));
+    let part = opened.store.copy_log(Zxid::ZERO, z(3, 3), u64::MAX);
+    assert_eq!(part.unwrap(), None);
+}
+
+#[test]
 fn no_start_leads_from_an_inherited_snapshot_past_purged_logs() {
     let disk = purged_behind_inherited_files().0;
     drop(open(&disk).unwrap());

@@ -569,9 +569,10 @@ fn a_snapshot_that_a_java_server_left_unfinished_stops_no_later_start() {
         ("acceptedEpoch", b"3".to_vec()),
         ("currentEpoch", b"3".to_vec()),
     ]);
-    for _ in 0..2 {
-        assert_eq!(look(&disk).unwrap().0.start.zxid(), z(3, 1));
-    }
+    let [first, second] = [(); 2].map(|()| look(&disk).unwrap().0);
+    assert_eq!([&first, &second].map(|it| it.start.zxid()), [z(3, 1); 2]);
+    let tells = |note: &Note| note.to_string().contains("grevy.apart.snapshot.200000000");
+    assert!(first.notes.iter().any(tells));
 }
 
 #[test]
