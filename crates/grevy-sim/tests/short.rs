@@ -146,7 +146,7 @@ fn reads_without_a_leader_hold() {
             ..drawn
         }
     };
-    let total = worlds_hold(draw, 10);
+    let total = worlds_hold(draw, 20);
     for what in [
         "read-only times",
         "read-only sessions",
