@@ -27,7 +27,7 @@ impl Held {
     pub(crate) fn restore(&mut self, disk: &dyn Disk) -> Result<(), DiskError> {
         if (self.watch)() == Place::Deleted {
             let created = disk.create_dir(&self.dir);
-            // Whatever else fails, the new directory must not count as somebody else's.
+            // The new directory must not count as somebody else's if a later step fails.
             self.watch = disk
                 .watch_dir(&self.dir)
                 .map_err(|error| created.err().unwrap_or(error))?;

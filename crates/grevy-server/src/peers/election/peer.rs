@@ -305,7 +305,7 @@ impl Peer {
         };
         // Some name servers answer for a stopped container as in an outage. Its successor's votes would count twice.
         remembered.retain(|address| !context.has_other_at(self.server, address));
-        // The same holds for an address that the server gave long ago.
+        // An address that the server gave long ago may belong to a successor, too.
         if configured.is_some() && !calls {
             let is_taken = |address: &HostPort| context.has_other_at(self.server, address);
             addresses.first.retain(|address| !is_taken(address));
