@@ -368,8 +368,8 @@ fn reads_of_a_wide_window_keep_their_margin_after_it_has_narrowed() {
     }
 }
 
-#[test]
-fn events_that_a_client_has_read_do_not_count_while_a_long_answer_waits() {
+/// Returns a client with a persistent watch for `/small`, and another one.
+fn watcher_and_writer() -> (World, ClientId, ClientId) {
     let (mut world, client) = reader();
     let (writer, _) = world.connect();
     let watch = WatchOf {
@@ -377,6 +377,12 @@ fn events_that_a_client_has_read_do_not_count_while_a_long_answer_waits() {
         kind: 0,
     };
     world.send(client, OpCode::AddWatch, &watch);
+    (world, client, writer)
+}
+
+#[test]
+fn events_that_a_client_has_read_do_not_count_while_a_long_answer_waits() {
+    let (mut world, client, writer) = watcher_and_writer();
     for _ in 0..2 {
         for _ in 0..SIZE / 10 {
             world.set(writer, "/small", b"");
@@ -391,13 +397,7 @@ fn events_that_a_client_has_read_do_not_count_while_a_long_answer_waits() {
 
 #[test]
 fn events_cut_off_a_client_that_does_not_read_them_but_none_that_reads_an_answer() {
-    let (mut world, client) = reader();
-    let (writer, _) = world.connect();
-    let watch = WatchOf {
-        path: "/small".into(),
-        kind: 0,
-    };
-    world.send(client, OpCode::AddWatch, &watch);
+    let (mut world, client, writer) = watcher_and_writer();
     // Twice what events may take.
     world.send(client, OpCode::MultiRead, &MultiRead(5));
     world.send(client, OpCode::MultiRead, &MultiRead(5));

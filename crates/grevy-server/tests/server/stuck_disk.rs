@@ -248,6 +248,31 @@ fn configure(name: &str) -> PathBuf {
     file
 }
 
+/// Runs a server on a disk behind a gate.
+fn run_gated(file: &Path) -> (Running, Arc<Gate>, Arc<Shared>) {
+    let gate = Arc::new(Gate::default());
+    let server = start(file, Gated(gate.clone())).expect("the server starts");
+    let storage = server.parts().storage.clone();
+    (Running::new(server), gate, storage)
+}
+
+/// Sends a write that the disk refuses, and waits until the server ends the connection.
+fn write_in_vain(mut client: Client, path: &str) {
+    let write = Client::set_frame(path, b"y");
+    client.stream.write_all(&write).expect("it is sent");
+    client.wait_for_end();
+}
+
+/// Checks that a server starts on the files, has these znodes, and stops in order.
+fn check_next_start(file: &Path, paths: &[&str]) {
+    let running = Running::new(start_again(file));
+    let mut client = Client::connect(running.address);
+    for path in paths {
+        assert_eq!(client.get(path), ErrorCode::Ok, "{path}");
+    }
+    assert!(running.end());
+}
+
 #[test]
 fn server_stops_even_if_the_disk_hangs() {
     let file = configure("server-stuck-disk");
@@ -266,19 +291,13 @@ fn server_stops_even_if_the_disk_hangs() {
     client.wait_for_end();
     // The process would end here. In this test, the pending writes must end first.
     gate.set(false);
-    let running = Running::new(start_again(&file));
-    let mut client = Client::connect(running.address);
-    assert_eq!(client.get("/acknowledged"), ErrorCode::Ok);
-    assert!(running.end());
+    check_next_start(&file, &["/acknowledged"]);
 }
 
 #[test]
 fn deleted_data_is_written_as_soon_as_it_has_room() {
     let file = configure("server-full-and-deleted");
-    let gate = Arc::new(Gate::default());
-    let server = start(&file, Gated(gate.clone())).expect("the server starts");
-    let storage = server.parts().storage.clone();
-    let running = Running::new(server);
+    let (running, gate, storage) = run_gated(&file);
     let mut client = Client::connect(running.address);
     client.create("/acknowledged", b"x", 0);
     let is_snapshot = |name: &str| name.starts_with("grevy.snapshot.");
@@ -305,53 +324,34 @@ fn deleted_data_is_written_as_soon_as_it_has_room() {
     gate.fill(|_| false);
     assert!(deleted::save(&storage));
     drop(storage);
-    let running = Running::new(start_again(&file));
-    let mut client = Client::connect(running.address);
-    assert_eq!(client.get("/acknowledged"), ErrorCode::Ok);
-    assert!(running.end());
+    check_next_start(&file, &["/acknowledged"]);
 }
 
 #[test]
 fn an_older_log_that_is_deleted_after_a_failure_is_written_anew() {
     let file = configure("server-failed-and-deleted");
-    let gate = Arc::new(Gate::default());
-    let server = start(&file, Gated(gate.clone())).expect("the server starts");
-    let storage = server.parts().storage.clone();
-    let running = Running::new(server);
+    let (running, gate, storage) = run_gated(&file);
     let mut client = Client::connect(running.address);
     client.create("/older", b"x", 0);
     storage.log.push(LogItem::Roll);
     client.create("/newer", b"x", 0);
     gate.fill(|_| true);
-    let write = Client::set_frame("/newer", b"y");
-    client.stream.write_all(&write).expect("it is sent");
-    client.wait_for_end();
+    write_in_vain(client, "/newer");
     fs::remove_file(file.with_file_name("data/version-2/log.1")).expect("it is there");
     gate.fill(|_| false);
     running.end();
     drop(storage);
-    let running = Running::new(start_again(&file));
-    let mut client = Client::connect(running.address);
-    assert_eq!(
-        ["/older", "/newer"].map(|it| client.get(it)),
-        [ErrorCode::Ok; 2]
-    );
-    assert!(running.end());
+    check_next_start(&file, &["/older", "/newer"]);
 }
 
 #[test]
 fn a_directory_that_is_deleted_after_a_failure_is_written_anew_before_the_restart() {
     let file = configure("server-failed-without-directory");
-    let gate = Arc::new(Gate::default());
-    let server = start(&file, Gated(gate.clone())).expect("the server starts");
-    let storage = server.parts().storage.clone();
-    let running = Running::new(server);
+    let (running, gate, storage) = run_gated(&file);
     let mut client = Client::connect(running.address);
     client.create("/acknowledged", b"x", 0);
     gate.fill(|_| true);
-    let write = Client::set_frame("/acknowledged", b"y");
-    client.stream.write_all(&write).expect("it is sent");
-    client.wait_for_end();
+    write_in_vain(client, "/acknowledged");
     let data = file.with_file_name("data/version-2");
     fs::remove_dir_all(&data).expect("it is there");
     // The disk stays full until the server has begun to restore the directory.
@@ -361,10 +361,7 @@ fn a_directory_that_is_deleted_after_a_failure_is_written_anew_before_the_restar
     assert!(data.exists());
     running.end();
     drop(storage);
-    let running = Running::new(start_again(&file));
-    let found = Client::connect(running.address).get("/acknowledged");
-    assert_eq!(found, ErrorCode::Ok);
-    assert!(running.end());
+    check_next_start(&file, &["/acknowledged"]);
 }
 
 #[test]
@@ -374,21 +371,17 @@ fn a_server_starts_again_although_its_directory_of_logs_was_emptied_after_a_fail
     let text = fs::read_to_string(&file).expect("its configuration");
     let text = format!("{text}dataLogDir={}\n", logs.display());
     fs::write(&file, text).expect("a file for the test");
-    let gate = Arc::new(Gate::default());
-    let server = start(&file, Gated(gate.clone())).expect("the server starts");
-    let storage = server.parts().storage.clone();
-    let running = Running::new(server);
+    let (running, gate, storage) = run_gated(&file);
     let mut client = Client::connect(running.address);
     client.create("/acknowledged", b"x", 0);
     storage.log.push(LogItem::Roll);
     let end = Instant::now() + PATIENCE;
-    while storage.needed.lock().has_open_log() && Instant::now() < end {
+    while storage.needed.lock().has_open_log() {
+        assert!(Instant::now() < end, "the log is not completed");
         std::thread::yield_now();
     }
     gate.fill(|_| true);
-    let write = Client::set_frame("/acknowledged", b"y");
-    client.stream.write_all(&write).expect("it is sent");
-    client.wait_for_end();
+    write_in_vain(client, "/acknowledged");
     for file in fs::read_dir(logs.join("version-2")).expect("its files") {
         // The server may delete its prepared log meanwhile.
         let _ = fs::remove_file(file.expect("a file").path());
@@ -396,10 +389,7 @@ fn a_server_starts_again_although_its_directory_of_logs_was_emptied_after_a_fail
     gate.fill(|_| false);
     running.end();
     drop(storage);
-    let running = Running::new(start_again(&file));
-    let found = Client::connect(running.address).get("/acknowledged");
-    assert_eq!(found, ErrorCode::Ok);
-    assert!(running.end());
+    check_next_start(&file, &["/acknowledged"]);
 }
 
 #[test]
@@ -423,10 +413,7 @@ fn a_log_that_is_deleted_after_the_first_write_of_a_run_has_failed_is_written_an
     gate.fill(|_| false);
     running.end();
     drop(storage);
-    let running = Running::new(start_again(&file));
-    let found = Client::connect(running.address).get("/acknowledged");
-    assert_eq!(found, ErrorCode::Ok);
-    assert!(running.end());
+    check_next_start(&file, &["/acknowledged"]);
 }
 
 #[test]
@@ -480,11 +467,9 @@ fn a_log_that_has_failed_for_good_deletes_no_copies_in_vain() {
     let gate = Arc::new(Gate::default());
     let server = start(&file, Gated(gate.clone())).expect("the server starts");
     let running = Running::new(server);
-    let mut client = Client::connect(running.address);
+    let client = Client::connect(running.address);
     gate.fill(|path| path.ends_with("grevy.durable"));
-    let write = Client::set_frame("/", b"y");
-    client.stream.write_all(&write).expect("it is sent");
-    client.wait_for_end();
+    write_in_vain(client, "/");
     assert_eq!(logs.map(|log| log.exists()), [true; 3]);
     running.end();
 }
