@@ -206,6 +206,7 @@ impl Node {
             heard.extend(search.finish(now.time, &self.clock, clients));
             heard.extend(self.heard_by_late(now, searched));
             heard.extend(self.still_resuming(now.time, clients));
+            heard.extend(self.plea_for_stragglers(now.time));
         }
         heard
     }

@@ -51,8 +51,10 @@ impl Node {
             self.put_off_look_at_resumes(now.time);
             self.outputs.push_back(Output::Service(Service::Paused));
         }
-        if let Part::Looking { .. } = part {
-            self.lose_leader();
+        match part {
+            Part::Looking { .. } => self.lose_leader(),
+            Part::Joining { leader } => self.note_stragglers_for(*leader),
+            _ => {}
         }
     }
 

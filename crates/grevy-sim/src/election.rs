@@ -152,6 +152,7 @@ pub fn stopped(ctx: &mut Context, server: usize, silently: bool) {
         ctx.wires.dialling.remove(&(server, other));
         if let Some(connection) = ctx.wires.between(server, other) {
             let delay = match silently {
+                _ if ctx.blocks.are_tight && ctx.blocks.election(server, other) => sync_limit(ctx),
                 true => ctx.wires.random.between(300_000, 3_000_000),
                 false => ctx.wires.random.around(1_000),
             };
@@ -163,9 +164,18 @@ pub fn stopped(ctx: &mut Context, server: usize, silently: bool) {
 /// Breaks the connection some time after messages stopped getting through.
 pub fn blocked(ctx: &mut Context, from: usize, to: usize) {
     if let Some(connection) = ctx.wires.between(from, to) {
-        let delay = ctx.wires.random.between(100_000, 5_000_000);
+        let delay = match ctx.blocks.are_tight {
+            true => sync_limit(ctx),
+            false => ctx.wires.random.between(100_000, 5_000_000),
+        };
         after(ctx, delay, Event::Break(from, to, connection));
     }
+}
+
+/// The time after which the system gives up a connection that delivers nothing, in µs.
+fn sync_limit(ctx: &Context) -> u64 {
+    let ticks = ctx.options.ensemble.as_ref().map_or(0, |it| it.sync_ticks);
+    (ctx.options.tick * ticks).as_micros() as u64
 }
 
 /// Delivers the messages that were held back.

@@ -39,6 +39,8 @@ impl Block {
 pub struct Blocks {
     active: BTreeMap<u32, Block>,
     made: u32,
+    /// Whether partitions also hide the end of a server, and leave election connections open for `syncLimit`.
+    pub are_tight: bool,
 }
 
 impl Blocks {
@@ -115,6 +117,22 @@ pub fn reset_quorum_links(ctx: &mut Context) {
             ctx.reset(link);
         }
     }
+}
+
+/// Whether a partition keeps the other end of a link from learning that `server` has ended.
+pub(crate) fn hides_end(ctx: &Context, link: LinkId, server: usize) -> bool {
+    let Some(Route::Servers {
+        learner, leader, ..
+    }) = ctx.routes.get(&link)
+    else {
+        return false;
+    };
+    let other = if learner.0 == server {
+        leader.0
+    } else {
+        learner.0
+    };
+    ctx.blocks.are_tight && ctx.blocks.quorum(server, other)
 }
 
 /// Returns both ends of a link, and whether each is cut off from the other's data.

@@ -124,6 +124,8 @@ pub enum Bug {
     TrustsWrongLeader,
     /// Takes the log of a voter that doubts its files for empty.
     ForgetsDoubtfulLogs,
+    /// Takes a server for gone that says nothing in an election, although it may still hold clients.
+    OverlooksStragglers,
 }
 
 impl Bug {
@@ -187,6 +189,7 @@ impl Bug {
         Self::TrustsOldDrafts,
         Self::TrustsWrongLeader,
         Self::ForgetsDoubtfulLogs,
+        Self::OverlooksStragglers,
     ];
 
     /// Returns the name for the command line.

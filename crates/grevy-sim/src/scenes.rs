@@ -59,7 +59,7 @@ pub use restored::{RestoredFrom, all_restored, backup_and_down, restored_and_dow
 pub use room::full_together;
 pub use routes::{Sessions, changing_masters};
 pub use sessions::{Deafness, deaf_servers};
-pub use stranded::{stranded_clients, stranded_clients_with};
+pub use stranded::{missed_change, stranded_clients, stranded_clients_with};
 pub use strange::emptied_beside_strange_data;
 pub use turmoil::{short_reigns_in_turmoil, turmoil};
 pub use unknown_epoch::{unknown_epoch, unknown_epoch_after_restart};

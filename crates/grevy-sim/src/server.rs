@@ -441,6 +441,7 @@ impl Server {
         match ctx.options.bug {
             Some(Bug::ExpiresEarly) if self.random.one_in(20) => self.expire_early(ctx),
             Some(Bug::KeepsStranded) => self.imagine_leader(ctx),
+            Some(Bug::OverlooksStragglers) => self.give_up_unreachable(ctx),
             Some(Bug::EndsUnasked) => self.report_for_learners(ctx),
             _ => {}
         }

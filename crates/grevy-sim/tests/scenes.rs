@@ -7,8 +7,8 @@ use grevy_sim::scenes::{
     doubtful_voter, dying_clients, emptied_after_growth, emptied_and_down,
     emptied_beside_strange_data, frozen_before_newleader, full_together, heir_that_stands_still,
     held_lock, interrupted_elections, java_learners, lagging, lagging_and_damaged, leader_cut_off,
-    leader_removed, lost_for_good, lost_server_returns, member_ran_alone, one_becomes_three,
-    partial_partition, passing_data, promoted_behind_follower, restless_clients,
+    leader_removed, lost_for_good, lost_server_returns, member_ran_alone, missed_change,
+    one_becomes_three, partial_partition, passing_data, promoted_behind_follower, restless_clients,
     restored_amid_faults, restored_and_down, restored_heir, restored_while_running,
     rolling_restart, short_reigns, short_reigns_in_turmoil, stranded_clients,
     stranded_clients_with, turmoil, two_emptied, two_voters_changed_at_once, unknown_epoch,
@@ -671,6 +671,12 @@ fn passes_and_finds(scene: fn(u64, Option<Bug>) -> Outcome, seeds: &[u64], bug: 
     }
     let mut outcomes = seeds.iter().map(|seed| scene(*seed, Some(bug)));
     assert!(outcomes.any(|it| !it.violations.is_empty()), "{bug:?}");
+}
+
+#[test]
+fn sessions_outlive_a_change_of_leader_that_their_server_misses() {
+    let seeds: Vec<u64> = (1..=10).collect();
+    passes_and_finds(missed_change, &seeds, Bug::OverlooksStragglers);
 }
 
 #[test]

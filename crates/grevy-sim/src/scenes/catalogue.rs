@@ -76,6 +76,7 @@ const ALL: &[Entry] = &[
     ("lost_for_good", |seed| lost_for_good(seed, None)),
     ("lost_server_returns", |seed| lost_server_returns(seed, None)),
     ("member_ran_alone", |seed| member_ran_alone(seed, None)),
+    ("missed_change", |seed| missed_change(seed, None)),
     ("one_becomes_three", |seed| one_becomes_three(seed, any(&Order::ALL, seed))),
     ("partial_partition/both", |seed| partial_partition(seed, Ports::Both, PARTITION_BOUND)),
     ("partial_partition/election", |seed| partial_partition(seed, Ports::Election, PARTITION_BOUND)),

@@ -3,6 +3,7 @@
 use super::{Server, Task};
 use crate::election;
 use crate::net::LinkId;
+use crate::partition;
 use crate::rot::Rot;
 use crate::world::{Context, Event};
 use grevy_proto::ServerId;
@@ -21,7 +22,7 @@ impl Server {
         self.paused_until = None;
         let links = run.by_link.into_keys().chain(run.quorum.into_keys());
         for link in links {
-            match silently {
+            match silently || partition::hides_end(ctx, link, self.index) {
                 true => ctx.network.kill(link),
                 false => ctx.reset(link),
             }

@@ -6,7 +6,7 @@ use crate::world::Context;
 use grevy_node::Now;
 use grevy_proto::quorum::Packet;
 use grevy_proto::txn::{CreateKind, CreateTxn, DeleteTxn, Txn, TxnHeader};
-use grevy_proto::{Acl, SessionId, Xid, Zxid};
+use grevy_proto::{Acl, ServerId, SessionId, Xid, Zxid};
 
 impl Server {
     /// Sometimes deletes an ephemeral znode of an open session, or creates one for an ended
@@ -84,6 +84,17 @@ impl Server {
             && let Some(link) = run.node.peer().leader_link()
         {
             run.node.link_flows(now, &run.connections, link);
+        }
+    }
+
+    /// Plants [`Bug::OverlooksStragglers`].
+    pub(super) fn give_up_unreachable(&mut self, ctx: &mut Context) {
+        let neighbours = self.node().map(|it| it.peer().grevy_neighbours().collect());
+        let neighbours: Vec<ServerId> = neighbours.unwrap_or_default();
+        for other in neighbours.into_iter().map(|it| it.0 as usize - 1) {
+            if ctx.blocks.election(other, self.index) {
+                self.election_peer(ctx, other, false);
+            }
         }
     }
 

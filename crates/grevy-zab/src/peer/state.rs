@@ -172,9 +172,15 @@ impl Peer {
         }
     }
 
-    fn has_served(&self, link: LinkId) -> bool {
-        let past = self.learner(link).and_then(|it| self.common.pasts.get(&it));
+    /// Whether another server has told that it has served since its start.
+    pub fn has_served_since_start(&self, server: ServerId) -> bool {
+        let past = self.common.pasts.get(&server);
         past.is_some_and(|past| past.served_in > Epoch(0))
+    }
+
+    fn has_served(&self, link: LinkId) -> bool {
+        self.learner(link)
+            .is_some_and(|it| self.has_served_since_start(it))
     }
 
     /// When [`Peer::handle_timeout`] is due next.
