@@ -113,7 +113,7 @@ impl Node {
         });
         silence.next_look = now + (self.peer.ping_interval() / LOOKS).max(Duration::from_millis(1));
         // The leader's pings may wait behind watch events here. The leader knows that, and keeps the sessions.
-        if self.service == Service::Open && self.slow_watchers.next_beat().is_none() {
+        if self.service == Service::Open && !self.slow_watchers.had_overload() {
             silence.looks += 1;
             silence.with_leader.extend(self.peer.lost_with_leader());
             self.peer.tell_of_silence();

@@ -63,6 +63,11 @@ impl SlowWatchers {
         self.beat
     }
 
+    /// Whether other servers' clients have lately caused more events than this server can send.
+    pub fn had_overload(&self) -> bool {
+        !self.overload.is_empty()
+    }
+
     /// Whether the next beat is due by the work that was done. The node's time stands still while it applies.
     pub fn is_overdue(&self) -> bool {
         self.overload.is_overdue()

@@ -1,6 +1,7 @@
 //! Writers whose events pile up for watchers that read too slowly.
 
 use crate::cluster::{Cluster, create_record};
+use crate::cut_off;
 use crate::turns::{OBSERVER, open, started};
 use grevy_node::ClientId;
 use grevy_proto::event::{EventType, encode_notification};
@@ -83,6 +84,19 @@ impl Scene {
     fn catch_up(&mut self) {
         (0..self.cluster.len()).for_each(|at| self.cluster.set_lagging(at, None));
     }
+}
+
+#[test]
+fn a_slow_watcher_keeps_no_client_at_a_follower_that_is_cut_off() {
+    let mut scene = Scene::prepared(|it| it.sync_limit = 60, 1, 0);
+    let ((at, _), (leader, _)) = (scene.watcher, scene.writer);
+    let (client, session) = cut_off::open(&mut scene.cluster, at, 2);
+    scene.flood(250);
+    let cluster = &mut scene.cluster;
+    cluster.held_up.extend([(leader, at), (at, leader)]);
+    assert!(!cut_off::lasts(cluster, at, client, 3));
+    let moved = cluster.resume(leader, session);
+    assert_eq!(cluster.session(leader, moved), Some(session));
 }
 
 /// An ensemble in which 500 quick clients of one server watch the root. A writer has set it 600 times at once.
