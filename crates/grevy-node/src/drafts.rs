@@ -149,6 +149,8 @@ impl Node {
             && let Some(held) = self.drafts.held.take()
         {
             self.handle_held(now, tree, &held, Some(draft));
+            // A write that is lost or refused leaves room, although nothing is applied.
+            self.give_turn(now, tree);
             self.follow_up(now);
         }
     }

@@ -1,7 +1,7 @@
 //! Very long writes of learners, which the leader holds until their drafts are made.
 
 use crate::cluster::Cluster;
-use crate::turns::{OBSERVER, open, send_very_long_write, started};
+use crate::turns::{OBSERVER, crowd, open, send_very_long_write, started};
 use grevy_node::{ClientId, Request, effort};
 use grevy_proto::ErrorCode;
 use grevy_tree::prepare::Draft;
@@ -21,7 +21,13 @@ struct Holding {
 
 impl Holding {
     fn new() -> Self {
+        Self::after(|_, _| ())
+    }
+
+    /// Calls `first` with the follower, before the leader holds anything.
+    fn after(first: impl FnOnce(&mut Cluster, usize)) -> Self {
         let (mut cluster, [leader, follower, _]) = started(|_| {});
+        first(&mut cluster, follower);
         let [writer, other] = [(); 2].map(|()| open(&mut cluster, follower));
         cluster.create(follower, other, "/a");
         cluster.call(leader, |node, _, _, _| {
@@ -106,6 +112,18 @@ fn a_held_write_is_lost_with_its_link() {
     assert!(!it.finish());
     assert_eq!(it.cluster.logged(it.leader), logged);
     assert_eq!(it.cluster.long_writes(it.leader), 0);
+}
+
+#[test]
+fn the_next_server_gets_its_turn_when_a_held_write_is_lost() {
+    let mut it = Holding::after(|cluster, follower| _ = crowd(cluster, follower));
+    let third = 3 - it.leader - it.follower;
+    it.cluster.take_turn(third);
+    it.cluster.kill(it.follower);
+    it.cluster.finish_all();
+    assert!(!it.cluster.take_turn(third));
+    it.finish();
+    assert!(it.cluster.take_turn(third));
 }
 
 #[test]
