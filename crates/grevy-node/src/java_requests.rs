@@ -29,11 +29,15 @@ const MOST_BYTES: usize = 256 << 20;
 const MOST_REQUESTS: usize = 4096;
 /// Time after which a long write goes on without its turn. All clients of its server wait behind that write.
 const PATIENCE: Duration = Duration::from_millis(500);
+/// Time in line after which a long write asks for no turn. The waits would add up until the server's clients give up.
+const OVERDUE: Duration = Duration::from_secs(2);
 
 /// A request in line.
 #[derive(Debug)]
 struct Waiting {
     request: Box<Forwarded>,
+    /// The time of its arrival.
+    since: Time,
     /// Whether its session was at another server since. The request must not take effect behind later ones (P1, P20).
     is_left: bool,
 }
@@ -74,9 +78,10 @@ struct Line {
 }
 
 impl Line {
-    fn push(&mut self, request: Box<Forwarded>) {
+    fn push(&mut self, request: Box<Forwarded>, since: Time) {
         let waiting = Waiting {
             request,
+            since,
             is_left: false,
         };
         self.bytes += waiting.size().0;
@@ -153,7 +158,7 @@ impl Node {
             return;
         }
         let line = self.java_requests.lines.entry(link).or_default();
-        line.push(request);
+        line.push(request, now.time);
         self.advance_line(now, tree, link);
     }
 
@@ -202,7 +207,8 @@ impl Node {
         {
             let (bytes, effort) = waiting.size();
             let has_asked = line.asked.take().is_some();
-            if effort >= LONG && !has_asked && self.turns.are_taken(now.time) {
+            let may_wait = !has_asked && now.time - waiting.since < OVERDUE;
+            if effort >= LONG && may_wait && self.turns.are_taken(now.time) {
                 line.asked = Some(now.time);
                 line.waiting.push_front(waiting);
                 self.ask_turn_for(now, tree, link);

@@ -6,6 +6,7 @@ use crate::turns::{crowd, open, send_very_long_write, started};
 use grevy_node::ClientId;
 use grevy_proto::quorum::{Forwarded, Packet};
 use grevy_proto::{Encode as _, ErrorCode, OpCode, SessionId, Xid};
+use std::time::Duration;
 
 /// An ensemble whose disks stand still, while a follower has forwarded ten megabytes, a sync and the creation of `/last`.
 struct Flooded {
@@ -166,6 +167,26 @@ fn long_writes_of_a_java_follower_take_turns_with_those_of_the_leader() {
     cluster.run_for(TICK / 2);
     assert!(cluster.take_turn(leader));
     assert_eq!(cluster.replies(java, writer).len(), 1);
+}
+
+#[test]
+fn waits_for_turns_do_not_add_up_before_a_short_write_of_a_java_follower() {
+    let (mut cluster, [leader, java, _]) = with_java_followers(1);
+    crowd(&mut cluster, java);
+    let [light, writers @ ..] = [(); 13].map(|()| open(&mut cluster, java));
+    assert!(cluster.take_turn(leader));
+    for writer in writers {
+        send_very_long_write(&mut cluster, java, writer);
+    }
+    cluster.create(java, light, "/short");
+    // The leader uses each of its turns for as long as it may.
+    for _ in 0..7 {
+        cluster.run_for(Duration::from_millis(400));
+        cluster.end_turn(leader);
+        cluster.take_turn(leader);
+        cluster.finish_all();
+    }
+    assert!(cluster.exists(leader, "/short"));
 }
 
 #[test]
