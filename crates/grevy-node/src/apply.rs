@@ -36,7 +36,7 @@ const TXN: usize = 4;
 const COLLECTING: usize = 3 * TXN;
 /// Sending this many events, each to another watcher, takes about as long as a change.
 const EVENTS: usize = 2;
-/// Returning this many bytes to the system, or copying them for a snapshot, takes about as long as a change.
+/// Storing this many bytes, returning them to the system, or copying them for a snapshot takes about as long as a change.
 const MOVED: usize = 2048;
 /// Answering reads with this many bytes takes about as long as a change.
 const ANSWERED: usize = 512;
@@ -267,7 +267,7 @@ impl Node {
                     slice.waiting = clients.settle();
                     slice.finding += finding;
                     slice.changes += TXN + len(&txn) + before.work_until(access.tree());
-                    slice.changes += self.charge_events(now, clients);
+                    slice.changes += entry.len() / MOVED + self.charge_events(now, clients);
                     if !self.compare_digest(now, header.zxid, digest, access.tree()) {
                         return false;
                     }

@@ -26,6 +26,8 @@ use grevy_proto::{ErrorCode, SessionId, Stat, StatPersisted, Zxid};
 const LONGEST: usize = 1024;
 /// Bytes of paths after which a slice deletes no further znodes that its transaction does not list.
 const UNLISTED: usize = 64 << 10;
+/// Bytes that a slice frees, or copies for a snapshot, before it ends.
+const MOST_MOVED: i64 = 2 << 20;
 
 /// The result of an applied transaction, as its reply needs it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,6 +55,8 @@ pub struct AppliedOp {
 
 /// Receives the changes that a transaction makes.
 type Changes<'a> = &'a mut dyn FnMut(Change<'_>);
+/// Tells after each part of a transaction whether the slice has to end.
+type IsFull<'a> = &'a dyn Fn(&Tree) -> bool;
 
 /// How far a transaction is applied that is applied in slices.
 #[derive(Debug, Default)]
@@ -125,6 +129,8 @@ impl Tree {
     ) -> Option<Applied> {
         self.hindsight.begin(header.zxid);
         self.half_applied = true;
+        let before = self.moved();
+        let is_full = &|tree: &Self| is_full() || tree.moved() - before >= MOST_MOVED;
         let applied = match txn {
             Txn::Multi(parts) => self.multi(header, parts, progress, most, is_full, changes),
             Txn::CreateSession(timeout) => {
@@ -143,6 +149,11 @@ impl Tree {
         };
         self.settle_usage();
         applied
+    }
+
+    /// A number that grows by the bytes that the tree frees, and by those that it copies for a snapshot.
+    fn moved(&self) -> i64 {
+        self.snapshot_ahead_len() as i64 - self.approximate_data_size()
     }
 
     /// Ends a transaction behind its last slice: now everybody may see its changes.
@@ -192,7 +203,7 @@ impl Tree {
         parts: &[Txn<'_>],
         progress: &mut Progress,
         mut most: usize,
-        mut is_full: &dyn Fn() -> bool,
+        mut is_full: IsFull<'_>,
         changes: Changes<'_>,
     ) -> Option<Applied> {
         let results = &mut progress.results;
@@ -207,7 +218,7 @@ impl Tree {
             }
             if progress.sets_acl {
                 most = usize::MAX;
-                is_full = &|| false;
+                is_full = &|_| false;
             }
             results.reserve_exact(parts.len());
         }
@@ -222,7 +233,7 @@ impl Tree {
                 Ok(stat) => AppliedOp { error: 0, stat },
                 Err(error) => AppliedOp { error, stat: None },
             });
-            if is_full() {
+            if is_full(self) {
                 break;
             }
         }
@@ -419,7 +430,7 @@ impl Tree {
         listed: &[Cow<'_, str>],
         progress: &mut Progress,
         most: usize,
-        is_full: &dyn Fn() -> bool,
+        is_full: IsFull<'_>,
         changes: Changes<'_>,
     ) -> Option<Applied> {
         let (session, rest) = (header.session, &listed[progress.deleted..]);
@@ -435,7 +446,7 @@ impl Tree {
             // Ignore paths that no longer exist.
             progress.lacked_one |= self.delete(path, header.zxid, changes).is_err();
             progress.deleted += 1;
-            if is_full() {
+            if is_full(self) {
                 break;
             }
         }
@@ -461,7 +472,7 @@ impl Tree {
         header: &TxnHeader,
         progress: &mut Progress,
         most: usize,
-        is_full: &dyn Fn() -> bool,
+        is_full: IsFull<'_>,
         changes: Changes<'_>,
     ) -> bool {
         let others = self.ephemeral_znodes(header.session, progress.next_other);
@@ -478,7 +489,7 @@ impl Tree {
         for (number, path) in &others {
             progress.next_other = number + 1;
             let _ = self.delete(path, header.zxid, changes);
-            if is_full() {
+            if is_full(self) {
                 break;
             }
         }

@@ -47,7 +47,7 @@ pub struct SnapshotInfo {
 impl Tree {
     /// Starts a snapshot of the present tree. Abandons any snapshot in progress.
     pub fn start_snapshot(&mut self) -> SnapshotInfo {
-        let mut head = Vec::new();
+        let mut head = Vec::with_capacity(8 + 12 * self.sessions.len());
         (self.sessions.len() as i32).encode(&mut head);
         for (session, timeout) in self.sessions.iter() {
             session.encode(&mut head);
@@ -82,7 +82,7 @@ impl Tree {
             return false;
         };
         let full = out.len() + FULL;
-        if progress.write_head(full, &mut self.acls, out) {
+        if progress.write_head(max_znodes.max(1), full, &mut self.acls, out) {
             return true;
         }
         if progress.write_backlog(full, out)
@@ -238,19 +238,27 @@ impl Progress {
         &self.buffer[self.taken.load(Relaxed)..]
     }
 
-    /// Writes what comes before the znodes, until `out` has `full` bytes. Returns whether lists are left.
-    fn write_head(&mut self, full: usize, acls: &mut AclTable, out: &mut Vec<u8>) -> bool {
+    /// Writes what comes before the znodes, until `out` has `full` bytes, or `max` lists. Returns whether lists are left.
+    fn write_head(
+        &mut self,
+        mut max: usize,
+        full: usize,
+        acls: &mut AclTable,
+        out: &mut Vec<u8>,
+    ) -> bool {
         let Some(head) = &mut self.head else {
             return false;
         };
         out.append(head);
         let mut places = acls.listed().take(MOST_PLACES as usize);
         while out.len() < full
+            && max > 0
             && let Some((id, list)) = places.next()
         {
             if let Some(list) = list {
                 id.0.encode(out);
                 (**list).encode(out);
+                max -= 1;
             }
         }
         drop(places);
@@ -575,6 +583,18 @@ mod tests {
         });
         assert!(longest < 2 * FULL, "{longest}");
         assert_eq!(loaded.digest(), digest);
+    }
+
+    #[test]
+    fn a_slice_has_no_more_lists_than_it_may_have_znodes() {
+        let mut tree = tree();
+        for number in 0..1000 {
+            let id = grevy_proto::Id::new("digest", alloc::format!("{number}:x"));
+            tree.acls.intern(&[grevy_proto::Acl { perms: 1, id }]);
+        }
+        tree.start_snapshot();
+        let slices = core::iter::repeat_with(|| tree.snapshot_slice(100, &mut Vec::new()));
+        assert!(slices.take_while(|more| *more).count() >= 10);
     }
 
     #[test]

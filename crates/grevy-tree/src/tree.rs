@@ -271,6 +271,16 @@ impl Tree {
         self.warming(ids).map(|id| Znode::new(self, id))
     }
 
+    /// One in `step` of a session's ephemeral znodes. The others are not loaded.
+    pub fn sample_of_ephemerals(
+        &self,
+        session: SessionId,
+        step: usize,
+    ) -> impl Iterator<Item = Znode<'_>> {
+        let ids = self.ephemerals.ids(session, 0).step_by(step.max(1));
+        self.warming(ids).map(|id| Znode::new(self, id))
+    }
+
     /// All ephemeral znodes with their sessions, from this session and [number](Znode::number) on.
     pub fn all_ephemerals(
         &self,

@@ -528,6 +528,23 @@ fn a_slice_deletes_few_znodes_with_very_long_paths() {
 }
 
 #[test]
+fn a_slice_frees_few_znodes_with_much_data() {
+    static DATA: [u8; 1 << 20] = [0; 1 << 20];
+    let paths = ["/0", "/1", "/2", "/3", "/4", "/5"];
+    let listed = Txn::CloseSession(Some(paths.map(Cow::from).into()));
+    let multi = Txn::Multi(paths.map(delete).into());
+    for txn in [multi, listed, Txn::CloseSession(None)] {
+        let mut tree = tree();
+        let creates = paths.map(|path| create(path, EPHEMERAL));
+        let sets = paths.map(|path| set_data(path, &DATA, 1));
+        apply_all(&mut tree, &[creates, sets].concat());
+        let (header, mut progress) = (header_of(99, 5, &txn), Progress::default());
+        tree.apply_slice(&header, &txn, &mut progress, 100, &mut |_| {});
+        assert_eq!(tree.ephemerals_count(), 4);
+    }
+}
+
+#[test]
 fn all_znodes_of_a_closed_session_are_deleted_in_slices() {
     for (listed, most) in [(0, 1), (3, 1), (3, 2), (5, 2), (7, 4), (7, 7)] {
         let mut tree = tree();
