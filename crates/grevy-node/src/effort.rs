@@ -38,7 +38,9 @@ pub(crate) const FEW_WATCHES: usize = 8;
 /// Most weight for the events of one write, and for the data that it frees.
 const MOST_UNNAMED: u32 = 32 << 20;
 /// Until a znode has had so many bytes of data, deletions free little.
-const MUCH_DATA: usize = 64 << 10;
+const MUCH_DATA: usize = 16 << 10;
+/// Until a znode has had so many bytes of data, sets are not looked up. They are far more frequent than deletions.
+const MUCH_REPLACED: usize = 64 << 10;
 /// Most ephemeral znodes of a session by which the events of all are estimated.
 const SAMPLE: usize = 64;
 /// Bytes of their paths from which on fewer are taken.
@@ -136,22 +138,41 @@ fn sum_of_parts(record: &[u8], measure: impl FnMut(MultiOp<'_>) -> usize) -> usi
     parts.map(measure).sum()
 }
 
-/// Returns the [`weight`] of the data that a write's deletions free, and copy first during a snapshot. Long writes are not searched.
+/// Returns the [`weight`] of the data that a write's deletions and shorter values free, and copy first during a snapshot. Long writes are not searched.
 #[inline]
 pub(crate) fn of_freed(op: OpCode, record: &[u8], tree: &Tree) -> usize {
     if tree.longest_data() < MUCH_DATA {
         return 0;
     }
     let of_path = |path: &str| tree.at_most(path, |znode| znode.data_len());
+    let sets_count = tree.longest_data() >= MUCH_REPLACED;
     let bytes = match op {
         OpCode::Delete => single_path(op, record).map_or(0, of_path),
+        OpCode::SetData if sets_count => {
+            let old = single_path(op, record).map_or(0, of_path);
+            old.saturating_sub(record.len())
+        }
         OpCode::Multi if record.len() < LONG => sum_of_parts(record, |part| match part {
             MultiOp::Delete(_) => of_path(part.path()),
+            MultiOp::SetData(set) if sets_count => {
+                of_path(&set.path).saturating_sub(set.data.map_or(0, <[u8]>::len))
+            }
             _ => 0,
         }),
         _ => 0,
     };
     bytes.min(MOST_UNNAMED as usize)
+}
+
+/// Estimates the bytes of data that the end of a session frees, if that can be much.
+pub(crate) fn freed_by_end(session: SessionId, tree: &Tree) -> usize {
+    if tree.longest_data() < MUCH_DATA {
+        return 0;
+    }
+    let step = sample_step(tree.ephemerals_count_of(session), 0);
+    let sample = tree.sample_of_ephemerals(session, step);
+    let bytes: usize = sample.map(|it| it.data_len()).sum();
+    bytes.saturating_mul(step)
 }
 
 fn single_path(op: OpCode, record: &[u8]) -> Option<&str> {
@@ -174,7 +195,7 @@ pub fn ephemerals_of(session: SessionId, tree: &Tree) -> usize {
     tree.ephemerals_count_of(session).max(by_len) + tree.deep_ephemeral_levels(session) / LEVELS
 }
 
-/// Returns the [`weight`] of deleting a session's ephemeral znodes, with their
+/// Returns the [`weight`] of deleting a session's ephemeral znodes, with their data and their
 /// [events](of_last_events). Very many znodes weigh no more than a write that is not long, because they take turns.
 pub(crate) fn of_end(
     session: SessionId,
@@ -184,7 +205,8 @@ pub(crate) fn of_end(
 ) -> usize {
     let znodes = LONG.min(ephemerals_of(session, tree) * UNNAMED);
     let events = of_last_events(session, tree, watches, weighing);
-    (BYTE + PART) * znodes + events.min(MOST_UNNAMED as usize)
+    let unnamed = events.saturating_add(freed_by_end(session, tree));
+    (BYTE + PART) * znodes + unnamed.min(MOST_UNNAMED as usize)
 }
 
 /// Estimates the [`weight`] of the events that the end of a session causes for persistent and recursive watches,
@@ -202,10 +224,7 @@ pub(crate) fn of_last_events(
         tree.ephemerals_count_of(session),
         tree.ephemeral_paths_len(session),
     );
-    let paths = tree
-        .ephemeral_znodes(session, 0)
-        .step_by(step)
-        .map(|it| it.path());
+    let paths = tree.sample_of_ephemerals(session, step).map(|it| it.path());
     let of_deletion = |path: String| {
         let above = weighing.events_above(&path, watches);
         let events = events_at(&path, watches).saturating_mul(step) + above;

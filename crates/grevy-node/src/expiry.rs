@@ -42,6 +42,8 @@ const MANY_EVENTS: usize = if cfg!(debug_assertions) {
 };
 /// The wait of the next call for each event.
 const EVENT_REST: Duration = Duration::from_nanos(150);
+/// Freeing this many bytes of data counts as one event. A snapshot may have to copy them first.
+const FREED: usize = 256;
 
 /// The rests of the two lines.
 #[derive(Debug, Default)]
@@ -65,7 +67,7 @@ struct Rest {
 struct Batch {
     /// Sessions and their ephemeral znodes.
     ended: usize,
-    /// Watch events.
+    /// Watch events, and freed data in units of [`FREED`].
     told: usize,
     /// Sessions that are less than a tick late.
     timely: usize,
@@ -231,7 +233,9 @@ impl Node {
         {
             batch.ended += 1 + effort::ephemerals_of(session, tree);
             batch.timely += usize::from(!is_late);
-            batch.told += if is_late { 0 } else { events(session) };
+            if !is_late {
+                batch.told += events(session) + effort::freed_by_end(session, tree) / FREED;
+            }
             self.outputs.push_back(Output::Expired(session));
             clients.expired(
                 session,

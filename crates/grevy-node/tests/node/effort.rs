@@ -287,6 +287,41 @@ fn a_deletion_weighs_as_much_as_the_data_that_it_frees() {
 }
 
 #[test]
+fn shorter_deletions_emptied_values_and_ends_of_sessions_weigh_their_data_too() {
+    let mut world = World::new();
+    let (client, _) = world.connect();
+    let fill = |world: &mut World, path, flags, len| {
+        world.create(client, path, flags);
+        world.set(client, path, &vec![7; len]);
+        world.sync();
+    };
+    fill(&mut world, "/a", 0, 60_000);
+    assert!(weight_of(&mut world, client, |it| it.delete(client, "/a")) > 60_000);
+    fill(&mut world, "/b", 0, 500_000);
+    assert!(weight_of(&mut world, client, |it| it.set(client, "/b", b"")) > 500_000);
+    fill(&mut world, "/c", 1, 500_000);
+    let close = |it: &mut World| it.send(client, OpCode::CloseSession, &());
+    assert!(weight_of(&mut world, client, close) > 500_000);
+}
+
+#[test]
+fn sessions_with_much_data_that_are_due_together_leave_room_for_other_writes() {
+    let (mut world, tick) = (World::new(), NodeConfig::default().tick);
+    for number in 0..8 {
+        let (client, _) = world.connect_for(2 * tick);
+        for path in ["a", "b", "c"].map(|name| format!("/{name}{number}")) {
+            world.create(client, &path, 1);
+            world.set(client, &path, &vec![7; 1_000_000]);
+            world.sync();
+        }
+        world.disconnect(client);
+    }
+    world.expire(3 * tick);
+    world.expire(Duration::ZERO);
+    assert_eq!(world.unsynced().len(), 1);
+}
+
+#[test]
 fn sessions_that_are_a_tick_late_expire_at_once_whatever_their_events() {
     let (mut world, tick) = with_many_watchers(true);
     world.expire(5 * tick);
