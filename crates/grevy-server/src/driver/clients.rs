@@ -20,6 +20,7 @@ impl Requests for Driver {
     }
 
     fn submit_patiently(&self, now: Now, client: ClientId, mut requests: Vec<Request<'_>>) {
+        self.long_requests.note_submission();
         if let [request] = &requests[..]
             && let Some(draft) = self.draft(client, request)
         {

@@ -14,7 +14,7 @@ use grevy_node::Node;
 use grevy_proto::Zxid;
 use parking_lot::{Condvar, Mutex};
 use std::io;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -56,6 +56,8 @@ struct Shared {
     changed: Condvar,
     /// Number of reads that are being handled.
     reading: AtomicUsize,
+    /// Whether the node has got anything since the present write began.
+    has_submitted: AtomicBool,
 }
 
 #[derive(Default)]
@@ -128,6 +130,11 @@ impl LongRequests {
         self.0.changed.notify_all();
     }
 
+    /// Notes that a long request has reached the node, and has not been dropped with its client.
+    pub(super) fn note_submission(&self) {
+        self.0.has_submitted.store(true, Ordering::Relaxed);
+    }
+
     /// Adds the draft for a learner's request. The node holds one request at most, so an earlier draft is of no use.
     pub(super) fn push_held(&self, held: Job) {
         self.0.queue.lock().held = Some(held);
@@ -166,6 +173,7 @@ pub(super) fn read(work: impl FnOnce(), driver: &Driver, most_rest: Duration) {
         queue,
         changed,
         reading,
+        ..
     } = &*driver.long_requests.0;
     reading.fetch_add(1, Ordering::SeqCst);
     // A worker that has the node already may be about to apply something.
@@ -243,7 +251,9 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
         drop(queue);
         if let Some(size) = write_size {
             let began = Instant::now();
-            work();
+            if passes_turn_on(shared, work) {
+                continue;
+            }
             let took = began.elapsed();
             let Some(driver) = driver.upgrade() else {
                 return;
@@ -268,6 +278,14 @@ fn run(shared: &Shared, driver: &Weak<Driver>) {
             read(work, &driver, most_rest);
         }
     }
+}
+
+/// Handles a write. Returns whether the next one gets its turn, because the client has left. Clients that give up and try again
+/// would otherwise fill the line faster than turns come.
+fn passes_turn_on(shared: &Shared, write: Work) -> bool {
+    shared.has_submitted.store(false, Ordering::Relaxed);
+    write();
+    !shared.has_submitted.load(Ordering::Relaxed) && !shared.queue.lock().writes.is_empty()
 }
 
 /// Notices writes between the long ones. Without any, nobody gains if long writes wait for each other.

@@ -3,6 +3,7 @@
 use crate::client::{Client, request_frame};
 use crate::ensemble::Ensemble;
 use crate::test_server::{NEIGHBOURS, TestServer};
+use grevy_node::Node;
 use grevy_proto::dialect::{FEATURE_FLAGS, FilteredList, Kind, ListWithStatAndData};
 use grevy_proto::multi::{MultiHeader, MultiOp, encode_multi};
 use grevy_proto::reply::ReplyHeader;
@@ -187,6 +188,41 @@ fn very_long_writes_at_all_servers_at_once_take_effect() {
         .expect("it is taken");
     assert_eq!(data(&mut client, 2, 1), [[ROUNDS; 200]]);
     (2..=3).for_each(|id| ensemble.compare(id, 1));
+}
+
+#[test]
+fn a_long_write_whose_client_has_left_passes_its_turn_on_to_the_next_one_of_its_server() {
+    let ensemble = Ensemble::new("turn-kept", "");
+    let (leader, follower) = ensemble.roles();
+    let mut client = ensemble.client(follower);
+    client.create("/n", b"", 0);
+    client.create_all("/n", (0..ZNODES).map(|number| format!("{number:04}")));
+    let (parts, line) = (&ensemble.get(leader).parts, &ensemble.get(follower).parts);
+    let is_kept = |_| {
+        let frame = set_all(1, &[1; 200]);
+        client.stream.write_all(&frame).expect("it is taken");
+        data(&mut client, 1, 0);
+        let (sender, turns) = mpsc::sync_channel(0);
+        for _ in 0..2 {
+            let sender = sender.clone();
+            let left = move || (0..2).for_each(|_| _ = sender.send(()));
+            line.driver.do_apart(Box::new(left), true, 1);
+        }
+        let leader_has_turn = [(); 2].map(|()| {
+            turns.recv().expect("a write has its turn");
+            let now = parts.clock.now();
+            let take = |node: &mut Node| node.take_turn(now, &parts.tree.glance());
+            let has_turn = parts.driver.with_node(|node, _| take(node));
+            turns.recv().expect("the write ends");
+            has_turn
+        });
+        let now = parts.clock.now();
+        let end = |node: &mut Node| node.end_turn(now, &parts.tree.glance());
+        parts.driver.with_node(|node, _| end(node));
+        leader_has_turn == [false, false]
+    };
+    // A turn also ends after half a second, which may pass on a busy machine.
+    assert!((0..ROUNDS).any(is_kept));
 }
 
 #[test]
