@@ -166,11 +166,13 @@ impl Node {
     }
 
     /// Returns the entries of a report. A follower gets no ages, because it may pass entries on in another order.
-    fn entries(&self, now: Now, heard: &[Sign]) -> Vec<Entry> {
-        match self.has_grevy_leader() {
-            true => signs::with_ages(heard, now.time, self.config.tick),
-            false => heard.iter().map(Sign::entry).collect(),
+    fn entries(&mut self, now: Now, heard: &[Sign]) -> Vec<Entry> {
+        if !self.has_grevy_leader() {
+            return heard.iter().map(Sign::entry).collect();
         }
+        let mut entries = signs::with_ages(heard, now.time, self.config.tick);
+        self.list_stragglers(now.time, &mut entries);
+        entries
     }
 
     /// Starts the wait for the leader's next ping.
@@ -206,7 +208,6 @@ impl Node {
             heard.extend(search.finish(now.time, &self.clock, clients));
             heard.extend(self.heard_by_late(now, searched));
             heard.extend(self.still_resuming(now.time, clients));
-            heard.extend(self.plea_for_stragglers(now.time));
         }
         heard
     }
@@ -215,6 +216,7 @@ impl Node {
     pub(crate) fn sessions_heard(&mut self, now: Now, link: LinkId, heard: &[Entry]) {
         self.reports.insert(link, now.time);
         self.hear_waiting_syncs(now.time, link);
+        self.stragglers.hear(now.time, link, heard);
         for sign in signs::read(heard, now.time, self.patience().max(RETRY)) {
             if sign.session == UNREAD {
                 self.handshakes_wait_at_learner(now.time);

@@ -3,31 +3,47 @@
 //! Such a learner holds its clients for as long as the last leader [would have waited](crate::cut_off) for its reports.
 //! The new leader cannot know these clients, so all sessions that no server has named last equally long.
 //!
-//! A leader that has just started knows no stragglers. Its followers do, and ask that leader to spare the sessions that are due.
+//! A leader that has just started knows no stragglers. Its learners do, and list them in their reports.
 
 use crate::node::Node;
 use crate::session_clock::Unnamed;
-use crate::signs::Sign;
+use crate::signs::Entry;
 use crate::time::Time;
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
 use grevy_proto::ServerId;
-use grevy_proto::quorum::UNREAD;
+use grevy_proto::quorum::STRAGGLER;
+use grevy_zab::LinkId;
 
 /// Knowledge of the other servers since this one has lost its leader, or its lead.
 #[derive(Debug, Default)]
 pub(crate) struct Stragglers {
     /// The latest time at which the last leader can have pinged anybody, as far as this server knows.
-    since: Time,
+    since: Option<Time>,
     /// The servers that have neither taken part in the election, nor sent a report.
     servers: BTreeSet<ServerId>,
     /// Whether this learner's new leader may have just started, and then cannot know these servers.
     is_leader_unaware: bool,
+    /// The stragglers in the last report of each of this leader's learners.
+    listed: BTreeMap<LinkId, Vec<ServerId>>,
 }
 
 impl Stragglers {
     /// Notes that `server` looks for a leader, and so has left the last one.
     pub fn has_looked(&mut self, server: ServerId) {
         self.servers.remove(&server);
+    }
+
+    /// Notes the stragglers that a learner's report lists.
+    pub fn hear(&mut self, now: Time, link: LinkId, report: &[Entry]) {
+        let entries = report.iter().rev().take_while(|it| it.0 == STRAGGLER);
+        let servers: Vec<_> = entries.map(|it| ServerId(it.1.into())).collect();
+        if servers.is_empty() {
+            self.listed.remove(&link);
+        } else {
+            self.since.get_or_insert(now);
+            self.listed.insert(link, servers);
+        }
     }
 }
 
@@ -41,9 +57,9 @@ impl Node {
         let is_unaware = |it: &ServerId| !self.left_leader.contains(it);
         let neighbours = self.peer.grevy_neighbours();
         self.stragglers = Stragglers {
-            since: self.silence.as_ref().map_or(now, |_| self.ping_overdue),
+            since: Some(self.silence.as_ref().map_or(now, |_| self.ping_overdue)),
             servers: neighbours.filter(joins_leader).filter(is_unaware).collect(),
-            is_leader_unaware: false,
+            ..Stragglers::default()
         };
     }
 
@@ -53,35 +69,40 @@ impl Node {
         self.stragglers.is_leader_unaware |= !self.peer.has_served_since_start(leader);
     }
 
-    /// Returns the entry with which a report asks to spare due sessions, while the leader is unaware of a straggler.
-    pub(crate) fn plea_for_stragglers(&mut self, now: Time) -> Option<Sign> {
-        if !self.stragglers.is_leader_unaware || !self.has_grevy_leader() {
-            return None;
+    /// Ends a report with the stragglers of which the leader may be unaware.
+    pub(crate) fn list_stragglers(&mut self, now: Time, report: &mut Vec<Entry>) {
+        if self.stragglers.is_leader_unaware {
+            self.forget_gone_stragglers(now);
+            let entry = |it: &ServerId| (STRAGGLER, i32::try_from(it.0).unwrap_or(i32::MAX));
+            report.extend(self.stragglers.servers.iter().map(entry));
         }
-        self.forget_gone_stragglers(now);
-        let remain = !self.stragglers.servers.is_empty();
-        remain.then(|| Sign::new(UNREAD, self.config.tick, now))
     }
 
     /// Ends the wait for stragglers that have lost their election connection, and for all when the time is up.
     fn forget_gone_stragglers(&mut self, now: Time) {
-        let end = self.stragglers.since + self.wait_for_reports();
+        let longest = self.wait_for_reports();
+        let stragglers = &mut self.stragglers;
+        if stragglers.since.is_some_and(|since| now >= since + longest) {
+            stragglers.servers.clear();
+            stragglers.listed.clear();
+        }
         let is_connected = |it: &ServerId| self.peer.grevy_neighbours().any(|other| other == *it);
-        let servers = &mut self.stragglers.servers;
-        servers.retain(|it| now < end && is_connected(it));
+        stragglers.servers.retain(is_connected);
     }
 
     /// Tells a leader's clock whether sessions must still wait for a straggler.
     pub(crate) fn await_stragglers(&mut self, now: Time) {
         self.forget_gone_stragglers(now);
-        let (since, longest) = (self.stragglers.since, self.wait_for_reports());
-        let servers = &mut self.stragglers.servers;
-        servers.retain(|it| {
-            !self
-                .reports
-                .keys()
-                .any(|link| self.peer.learner(*link) == Some(*it))
-        });
-        self.clock.unnamed = (!servers.is_empty()).then_some(Unnamed { since, longest });
+        let longest = self.wait_for_reports();
+        let is_silent = |server: &ServerId| {
+            let mut reporters = self.reports.keys().filter_map(|it| self.peer.learner(*it));
+            !reporters.any(|it| it == *server)
+        };
+        let stragglers = &mut self.stragglers;
+        stragglers.servers.retain(is_silent);
+        let waits =
+            !stragglers.servers.is_empty() || stragglers.listed.values().flatten().any(is_silent);
+        let since = stragglers.since.filter(|_| waits);
+        self.clock.unnamed = since.map(|since| Unnamed { since, longest });
     }
 }

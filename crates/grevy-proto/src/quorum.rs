@@ -41,6 +41,10 @@ pub const AGE: SessionId = SessionId(-5);
 /// earlier versions and Java leaders pass over the entry, as over any unknown session.
 pub const UNREAD: SessionId = SessionId(-6);
 
+/// The session in the last entries of a learner's [`Packet::Ping`], each with a server's number as its timeout. That server may
+/// still hold clients for the last leader. Leaders of earlier versions pass over these entries.
+pub const STRAGGLER: SessionId = SessionId(-7);
+
 /// The session in a [`Packet::Revalidate`] that asks whether the leader is one of ZooKeeper's servers. The question has a mark in
 /// place of a zxid. Only these servers send that field back, which makes their answer `valid`.
 pub const ECHO: SessionId = SessionId(-4);

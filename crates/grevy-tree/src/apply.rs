@@ -129,8 +129,9 @@ impl Tree {
     ) -> Option<Applied> {
         self.hindsight.begin(header.zxid);
         self.half_applied = true;
-        let before = self.moved();
-        let is_full = &|tree: &Self| is_full() || tree.moved() - before >= MOST_MOVED;
+        // Each slice warms up to `most` znodes, so a caller that wants all at once gets no limit.
+        let end = (most < usize::MAX).then(|| self.moved() + MOST_MOVED);
+        let is_full = &|tree: &Self| is_full() || end.is_some_and(|end| tree.moved() >= end);
         let applied = match txn {
             Txn::Multi(parts) => self.multi(header, parts, progress, most, is_full, changes),
             Txn::CreateSession(timeout) => {

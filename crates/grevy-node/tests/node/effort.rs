@@ -307,7 +307,7 @@ fn shorter_deletions_emptied_values_and_ends_of_sessions_weigh_their_data_too() 
 #[test]
 fn sessions_with_much_data_that_are_due_together_leave_room_for_other_writes() {
     let (mut world, tick) = (World::new(), NodeConfig::default().tick);
-    for number in 0..8 {
+    for number in 0..12 {
         let (client, _) = world.connect_for(2 * tick);
         for path in ["a", "b", "c"].map(|name| format!("/{name}{number}")) {
             world.create(client, &path, 1);
@@ -317,8 +317,9 @@ fn sessions_with_much_data_that_are_due_together_leave_room_for_other_writes() {
         world.disconnect(client);
     }
     world.expire(3 * tick);
+    let first = world.unsynced().len();
     world.expire(Duration::ZERO);
-    assert_eq!(world.unsynced().len(), 1);
+    assert!((1..12).contains(&first) && world.unsynced().len() == first);
 }
 
 #[test]

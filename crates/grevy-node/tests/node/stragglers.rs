@@ -81,3 +81,26 @@ fn a_session_that_another_learner_has_reported_waits_for_no_straggler() {
         assert!(!cluster.knows_session(at, session));
     }
 }
+
+#[test]
+fn a_restarted_leader_waits_for_a_straggler_only_until_that_has_joined() {
+    for joins in [false, true] {
+        let (mut cluster, [old, follower, _]) = started(|it| it.sync_limit = 60);
+        let (client, dead) = open(&mut cluster, follower, 4);
+        cluster.disconnect(follower, client);
+        cluster.run_for(TICK);
+        cluster.behind.insert(OBSERVER);
+        cluster.kill(old);
+        cluster.start(old);
+        cluster.run_for(2 * TICK);
+        assert_eq!(cluster.leader(), Some(old));
+        if joins {
+            cluster.behind.clear();
+        }
+        let is_open = [3 * TICK, 4 * TICK].map(|time| {
+            cluster.run_for(time);
+            cluster.knows_session(follower, dead)
+        });
+        assert_eq!(is_open, [!joins, false], "{joins}");
+    }
+}

@@ -541,6 +541,8 @@ fn a_slice_frees_few_znodes_with_much_data() {
         let (header, mut progress) = (header_of(99, 5, &txn), Progress::default());
         tree.apply_slice(&header, &txn, &mut progress, 100, &mut |_| {});
         assert_eq!(tree.ephemerals_count(), 4);
+        let rest = tree.apply_slice(&header, &txn, &mut progress, usize::MAX, &mut |_| {});
+        assert!(rest.is_some());
     }
 }
 
