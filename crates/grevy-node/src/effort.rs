@@ -39,7 +39,7 @@ pub(crate) const FEW_WATCHES: usize = 8;
 const MOST_UNNAMED: u32 = 32 << 20;
 /// Until a znode has had so many bytes of data, deletions free little.
 const MUCH_DATA: usize = 16 << 10;
-/// Until a znode has had so many bytes of data, sets are not looked up. They are far more frequent than deletions.
+/// Until a znode has had so many bytes of data, sets are not looked up.
 const MUCH_REPLACED: usize = 64 << 10;
 /// Most ephemeral znodes of a session by which the events of all are estimated.
 const SAMPLE: usize = 64;
@@ -145,7 +145,8 @@ pub(crate) fn of_freed(op: OpCode, record: &[u8], tree: &Tree) -> usize {
         return 0;
     }
     let of_path = |path: &str| tree.at_most(path, |znode| znode.data_len());
-    let sets_count = tree.longest_data() >= MUCH_REPLACED;
+    // Looking up each set costs pipelined ones about a tenth more, and only a snapshot copies the old value.
+    let sets_count = tree.is_taking_snapshot() && tree.longest_data() >= MUCH_REPLACED;
     let bytes = match op {
         OpCode::Delete => single_path(op, record).map_or(0, of_path),
         OpCode::SetData if sets_count => {

@@ -298,6 +298,7 @@ fn shorter_deletions_emptied_values_and_ends_of_sessions_weigh_their_data_too() 
     fill(&mut world, "/a", 0, 60_000);
     assert!(weight_of(&mut world, client, |it| it.delete(client, "/a")) > 60_000);
     fill(&mut world, "/b", 0, 500_000);
+    world.tree.start_snapshot();
     assert!(weight_of(&mut world, client, |it| it.set(client, "/b", b"")) > 500_000);
     fill(&mut world, "/c", 1, 500_000);
     let close = |it: &mut World| it.send(client, OpCode::CloseSession, &());
