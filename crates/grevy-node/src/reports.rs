@@ -216,7 +216,7 @@ impl Node {
     pub(crate) fn sessions_heard(&mut self, now: Now, link: LinkId, heard: &[Entry]) {
         self.reports.insert(link, now.time);
         self.hear_waiting_syncs(now.time, link);
-        self.stragglers.hear(now.time, link, heard);
+        self.stragglers.hear(link, heard);
         for sign in signs::read(heard, now.time, self.patience().max(RETRY)) {
             if sign.session == UNREAD {
                 self.handshakes_wait_at_learner(now.time);

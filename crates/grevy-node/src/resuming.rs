@@ -12,7 +12,7 @@ use crate::session_clock::Owner;
 use crate::signs::Sign;
 use crate::time::{Now, Time};
 use grevy_proto::SessionId;
-use grevy_proto::quorum::{Packet, UNREAD};
+use grevy_proto::quorum::{Packet, STRAGGLER};
 use grevy_zab::LinkId;
 
 /// A client that resumes a session at a learner.
@@ -30,8 +30,8 @@ pub(crate) struct Resuming {
 impl Node {
     /// Answers a handshake that names a session, now or later.
     pub(crate) fn resume(&mut self, now: Now, clients: &impl Clients, ask: Connect) {
-        // Between servers, the numbers from `UNREAD` to -1 stand for no session.
-        if (UNREAD.0..0).contains(&ask.session.0) {
+        // Between servers, the numbers from `STRAGGLER` to -1 stand for no session.
+        if (STRAGGLER.0..0).contains(&ask.session.0) {
             clients.with(ask.client, |c| c.session_refused(ask.session));
             return;
         }

@@ -51,10 +51,8 @@ impl Node {
             self.put_off_look_at_resumes(now.time);
             self.outputs.push_back(Output::Service(Service::Paused));
         }
-        match part {
-            Part::Looking { .. } => self.lose_leader(),
-            Part::Joining { leader } => self.note_stragglers_for(*leader),
-            _ => {}
+        if let Part::Looking { .. } = part {
+            self.lose_leader();
         }
     }
 
@@ -119,6 +117,7 @@ impl Node {
         let open = timeouts(tree).chain(upgrading);
         let gone = self.clock.restart(open, now.time);
         self.adopt_upgrades(now.time);
+        self.stragglers.begin(now.time);
         if self.peer.leads() && self.has_missed_leader() {
             self.clock
                 .put_off_all(now.time + self.wait_for_lost_learner());

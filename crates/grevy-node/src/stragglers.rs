@@ -3,7 +3,7 @@
 //! Such a learner holds its clients for as long as the last leader [would have waited](crate::cut_off) for its reports.
 //! The new leader cannot know these clients, so all sessions that no server has named last equally long.
 //!
-//! A leader that has just started knows no stragglers. Its learners do, and list them in their reports.
+//! A leader does not know the stragglers that were cut off before its start. Its followers do, and list theirs in their reports.
 
 use crate::node::Node;
 use crate::session_clock::Unnamed;
@@ -13,7 +13,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use grevy_proto::ServerId;
 use grevy_proto::quorum::STRAGGLER;
-use grevy_zab::LinkId;
+use grevy_zab::{LinkId, Part};
 
 /// Knowledge of the other servers since this one has lost its leader, or its lead.
 #[derive(Debug, Default)]
@@ -22,9 +22,7 @@ pub(crate) struct Stragglers {
     since: Option<Time>,
     /// The servers that have neither taken part in the election, nor sent a report.
     servers: BTreeSet<ServerId>,
-    /// Whether this learner's new leader may have just started, and then cannot know these servers.
-    is_leader_unaware: bool,
-    /// The stragglers in the last report of each of this leader's learners.
+    /// The stragglers in the last report of each of this leader's followers.
     listed: BTreeMap<LinkId, Vec<ServerId>>,
 }
 
@@ -34,14 +32,18 @@ impl Stragglers {
         self.servers.remove(&server);
     }
 
-    /// Notes the stragglers that a learner's report lists.
-    pub fn hear(&mut self, now: Time, link: LinkId, report: &[Entry]) {
+    /// Begins the wait of a server that serves for the first time.
+    pub fn begin(&mut self, now: Time) {
+        self.since.get_or_insert(now);
+    }
+
+    /// Notes the stragglers that a follower's report lists.
+    pub fn hear(&mut self, link: LinkId, report: &[Entry]) {
         let entries = report.iter().rev().take_while(|it| it.0 == STRAGGLER);
         let servers: Vec<_> = entries.map(|it| ServerId(it.1.into())).collect();
         if servers.is_empty() {
             self.listed.remove(&link);
         } else {
-            self.since.get_or_insert(now);
             self.listed.insert(link, servers);
         }
     }
@@ -59,19 +61,14 @@ impl Node {
         self.stragglers = Stragglers {
             since: Some(self.silence.as_ref().map_or(now, |_| self.ping_overdue)),
             servers: neighbours.filter(joins_leader).filter(is_unaware).collect(),
-            ..Stragglers::default()
+            listed: BTreeMap::new(),
         };
     }
 
-    /// Notes whether the leader that this server joins can know the stragglers.
-    pub(crate) fn note_stragglers_for(&mut self, leader: ServerId) {
-        self.stragglers.has_looked(leader);
-        self.stragglers.is_leader_unaware |= !self.peer.has_served_since_start(leader);
-    }
-
-    /// Ends a report with the stragglers of which the leader may be unaware.
+    /// Ends a follower's report with its stragglers. An observer hears no votes, and would list all voters.
     pub(crate) fn list_stragglers(&mut self, now: Time, report: &mut Vec<Entry>) {
-        if self.stragglers.is_leader_unaware {
+        if let Part::Following { leader, .. } = *self.peer.part() {
+            self.stragglers.has_looked(leader);
             self.forget_gone_stragglers(now);
             let entry = |it: &ServerId| (STRAGGLER, i32::try_from(it.0).unwrap_or(i32::MAX));
             report.extend(self.stragglers.servers.iter().map(entry));

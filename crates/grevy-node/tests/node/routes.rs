@@ -254,7 +254,7 @@ fn a_handshake_with_a_marker_for_its_session_is_refused_without_the_leader() {
     let leader = cluster.leader().unwrap();
     let at = (leader + 1) % 3;
     cluster.held_up.insert((at, leader));
-    for id in -6..0 {
+    for id in -7..0 {
         let client = resume(&mut cluster, at, SessionId(id));
         assert!(cluster.closing(at, client).is_some(), "{id}");
     }

@@ -104,3 +104,18 @@ fn a_restarted_leader_waits_for_a_straggler_only_until_that_has_joined() {
         assert_eq!(is_open, [!joins, false], "{joins}");
     }
 }
+
+#[test]
+fn a_leader_that_has_restarted_and_followed_since_the_cut_waits_for_the_straggler() {
+    let (mut cluster, [old, one, other]) = started(|it| it.sync_limit = 60);
+    let (_, session) = open(&mut cluster, OBSERVER, 6);
+    let next = one.max(other);
+    cluster.behind.insert(OBSERVER);
+    cluster.kill(next);
+    cluster.start(next);
+    cluster.run_for(TICK);
+    cluster.kill(old);
+    cluster.run_for(9 * TICK);
+    assert_eq!(cluster.leader(), Some(next));
+    assert!(cluster.knows_session(next, session));
+}

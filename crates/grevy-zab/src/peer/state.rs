@@ -172,15 +172,9 @@ impl Peer {
         }
     }
 
-    /// Whether another server has told that it has served since its start.
-    pub fn has_served_since_start(&self, server: ServerId) -> bool {
-        let past = self.common.pasts.get(&server);
-        past.is_some_and(|past| past.served_in > Epoch(0))
-    }
-
     fn has_served(&self, link: LinkId) -> bool {
-        self.learner(link)
-            .is_some_and(|it| self.has_served_since_start(it))
+        let past = self.learner(link).and_then(|it| self.common.pasts.get(&it));
+        past.is_some_and(|past| past.served_in > Epoch(0))
     }
 
     /// When [`Peer::handle_timeout`] is due next.
