@@ -305,10 +305,10 @@ fn every_bug_of_an_ensemble_is_found() {
         &Bug::ForgetsAges,
         &Bug::ForgetsDeparture,
         &Bug::KeepsStranded,
-        &Bug::OverlooksStragglers,
         &Bug::TrustsOldDrafts,
         &Bug::TrustsWrongLeader,
         &Bug::ForgetsDoubtfulLogs,
+        &Bug::OverlooksStragglers,
     ];
     assert_eq!(missing, elsewhere);
 }
