@@ -145,7 +145,7 @@ pub(crate) fn of_freed(op: OpCode, record: &[u8], tree: &Tree) -> usize {
         return 0;
     }
     let of_path = |path: &str| tree.at_most(path, |znode| znode.data_len());
-    // Looking up each set costs pipelined ones about a tenth more, and only a snapshot copies the old value.
+    // A lookup for each set slows pipelined ones down, and only a snapshot copies the old value.
     let sets_count = tree.is_taking_snapshot() && tree.longest_data() >= MUCH_REPLACED;
     let bytes = match op {
         OpCode::Delete => single_path(op, record).map_or(0, of_path),

@@ -63,7 +63,7 @@ impl SlowWatchers {
         self.beat
     }
 
-    /// Whether other servers' clients have lately caused more events than this server can send.
+    /// Whether writes of other servers' clients have lately caused many events here.
     pub fn had_overload(&self) -> bool {
         !self.overload.is_empty()
     }
