@@ -21,7 +21,7 @@ const BARE_PATH: usize = 3;
 const UNNAMED: usize = 40;
 /// Bytes of a path that take as long as deleting a znode with a short path.
 const LONG_PATH: usize = 256;
-/// The number of znodes that a deletion of a subtree counts for besides its own. It looks at all writes under way.
+/// The number of znodes that a deletion of a subtree counts for besides its own. It may look at all writes under way.
 const SEARCH: usize = 50;
 /// Levels of a deep path that take as long to delete as one more znode.
 const LEVELS: usize = 20;

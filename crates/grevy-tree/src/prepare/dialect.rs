@@ -10,9 +10,7 @@ use super::{Preparer, validate};
 use crate::ephemeral_type::EphemeralType;
 use crate::tree::TreeConfig;
 use crate::warm::AT_ONCE;
-use crate::znode::Znode;
 use alloc::borrow::Cow;
-use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 use grevy_proto::acl::perms;
@@ -22,11 +20,6 @@ use grevy_proto::multi::MultiOp;
 use grevy_proto::request::{Create, CreateMode, Delete};
 use grevy_proto::txn::{CheckTxn, DeleteTxn, Txn};
 use grevy_proto::{ErrorCode, OpCode, Reader, SessionId, Stat, Zxid};
-
-/// Bytes that a deletion takes up in a transaction, beside its path.
-const DELETION: usize = 12;
-/// Sorting the proposed changes takes as long as this many looks at all of them.
-const SORTING: usize = 16;
 
 impl Preparer<'_> {
     /// Prepares all parts, or none. Each becomes one transaction, and a removal of several znodes
@@ -45,12 +38,6 @@ impl Preparer<'_> {
         let mut txns = Vec::with_capacity(count);
         let mut failed = None;
         self.pending.begin_undo();
-        let removals = parts.iter();
-        let removals = removals.filter(|part| matches!(part, Part::RemoveRecursive(_)));
-        if removals.count() >= SORTING {
-            // Each would look at all records otherwise.
-            self.pending.sort();
-        }
         self.expect_znodes(count);
         let mut parts = parts.into_iter();
         for at in 0..count {
@@ -182,58 +169,55 @@ impl Preparer<'_> {
     /// Returns a znode and everything below it, as they will be once everything
     /// proposed so far is applied.
     fn subtree(&mut self, top: &str, limit: usize) -> Result<Doomed, ErrorCode> {
+        let mut found = self.applied_subtree(top, limit)?;
+        // The search looks at all writes under way, so it is left out if no child is missing.
+        if !found.is_whole() {
+            let mut proposed = self.pending.below(top);
+            for path in found.paths() {
+                proposed.remove(path);
+            }
+            for path in &proposed {
+                if let Some(znode) = self.look(self.at(path)) {
+                    self.permit(&znode, perms::DELETE)?;
+                    self.room = found.add(path, &znode, self.room, limit)?;
+                }
+            }
+        }
+        debug_assert!(found.is_whole(), "znodes below {top} were not found");
+        Ok(found)
+    }
+
+    /// Like [`Preparer::subtree`], but may leave out znodes whose creation is only proposed.
+    fn applied_subtree(&mut self, top: &str, limit: usize) -> Result<Doomed, ErrorCode> {
         let tree = self.tree;
-        let mut next = self.pending.below(top);
-        // Only proposed znodes can be met twice.
-        let proposed: BTreeSet<String> = next.iter().cloned().collect();
-        let mut met = BTreeSet::new();
-        next.push(top.into());
-        let (mut found, mut path) = (Doomed::default(), String::new());
+        let (mut found, mut path) = (Doomed::default(), String::from(top));
+        let mut applied = tree.get(top);
         // Parents with the children that follow. Each child is looked at by itself: a refusal must not
         // take longer because there are a million.
-        let mut families: Vec<(String, _)> = Vec::new();
+        let mut families = Vec::new();
         loop {
-            path.clear();
-            let known = match families.last_mut() {
-                Some((parent, children)) => match Iterator::next(children) {
-                    Some(child) => {
-                        path.extend([parent, "/", Znode::name(&child)]);
-                        Some(child)
-                    }
-                    None => {
-                        families.pop();
-                        continue;
-                    }
-                },
-                None => match next.pop() {
-                    Some(proposed) => {
-                        path = proposed;
-                        None
-                    }
-                    None => return Ok(found),
-                },
-            };
-            let applied = || known.or_else(|| tree.get(&path));
-            let Some(znode) = self.pending.look_with(self.at(&path), applied) else {
-                // Its children are to be deleted as well.
-                continue;
-            };
-            self.permit(&znode, perms::DELETE)?;
-            let applied = (znode.child_count() > 0).then(applied).flatten();
-            // If the znode is to be deleted and created again, its children are to be deleted, too.
-            let applied = applied.filter(|it| it.persisted().czxid == znode.stat().czxid);
-            tree.warm_children(applied.into_iter());
-            let family = applied.map(|it| (path.clone(), it.child_znodes()));
-            let bytes = path.len() + DELETION;
-            if proposed.contains(&path) && !met.insert(path.clone()) {
-                continue;
+            // If the znode is to be deleted, its children are to be deleted as well.
+            if let Some(znode) = self.pending.look_with(self.at(&path), || applied) {
+                self.permit(&znode, perms::DELETE)?;
+                // The same holds if the znode is to be deleted and created again.
+                let parent = applied.filter(|it| {
+                    znode.child_count() > 0 && it.persisted().czxid == znode.stat().czxid
+                });
+                tree.warm_children(parent.into_iter());
+                self.room = found.add(&path, &znode, self.room, limit)?;
+                families.extend(parent.map(|it| (path.clone(), it.child_znodes())));
             }
-            found.push(&path, &znode);
-            self.room = self.room.checked_sub(bytes).ok_or(ErrorCode::NotEmpty)?;
-            if found.znodes().len() > limit {
-                return Err(ErrorCode::NotEmpty);
-            }
-            families.extend(family);
+            applied = loop {
+                let Some((parent, children)) = families.last_mut() else {
+                    return Ok(found);
+                };
+                if let Some(child) = children.next() {
+                    path.clear();
+                    path.extend([parent, "/", child.name()]);
+                    break Some(child);
+                }
+                families.pop();
+            };
         }
     }
 }

@@ -6,7 +6,10 @@ use super::pending::View;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::Range;
+use grevy_proto::ErrorCode;
 
+/// Bytes that a deletion takes up in a transaction, beside its path.
+const DELETION: usize = 12;
 /// Bytes of a path that are compared as one number.
 const KEY: usize = size_of::<u64>();
 /// Most paths that are sorted without such numbers. Few in tests, so that most sorting uses them.
@@ -17,6 +20,8 @@ const FEW: usize = if cfg!(test) { 2 } else { 16 };
 pub(super) struct Doomed {
     text: String,
     znodes: Vec<Entry>,
+    /// The number of children that these znodes have.
+    children: usize,
 }
 
 /// A znode, with all that spares a second lookup.
@@ -38,6 +43,26 @@ impl Doomed {
             data_len: znode.data_len(),
             key: 0,
         });
+        self.children += znode.child_count();
+    }
+
+    /// Adds a znode to a list of at most `limit`, whose transaction has `room` bytes left. Returns the room that is left then.
+    pub fn add(
+        &mut self,
+        path: &str,
+        znode: &View<'_>,
+        room: usize,
+        limit: usize,
+    ) -> Result<usize, ErrorCode> {
+        self.push(path, znode);
+        let left = room.checked_sub(path.len() + DELETION);
+        left.filter(|_| self.znodes.len() <= limit)
+            .ok_or(ErrorCode::NotEmpty)
+    }
+
+    /// Whether a list of one znode and some of its descendants has all of these.
+    pub fn is_whole(&self) -> bool {
+        self.znodes.len() == self.children + 1
     }
 
     pub fn znodes(&self) -> &[Entry] {

@@ -52,6 +52,8 @@ pub struct Pending {
     pub(super) meanwhile: Option<Meanwhile>,
     /// Paths of the znodes with unsettled records, while a multi needs them in order.
     sorted: Option<BTreeSet<String>>,
+    /// The current multi's calls of [`Pending::below`].
+    searches: usize,
     /// Memory for the next multi's records.
     overwritten: Vec<Overwritten>,
 }
@@ -142,6 +144,8 @@ pub(super) enum View<'a> {
 /// is often as long.
 const KEPT_UNDO: usize = 256;
 const MOST_KEPT_UNDO: usize = 1 << 15;
+/// Sorting the unsettled records takes as long as this many looks at all of them.
+const SORTING: usize = 16;
 
 impl Pending {
     /// Notes that the tree has applied all transactions up to `zxid`.
@@ -402,15 +406,13 @@ impl Pending {
         records.map(Record::path)
     }
 
-    /// Sorts the unsettled records until [`Pending::keep`], for a multi that often calls
-    /// [`Pending::below`].
-    pub(super) fn sort(&mut self) {
-        self.sorted = Some(self.proposed().map(String::from).collect());
-    }
-
-    /// Returns the paths of all znodes below `path` that have unsettled records, some more than once.
-    /// Looks at every such record, unless they are [sorted](Pending::sort).
-    pub(super) fn below(&self, path: &str) -> Vec<String> {
+    /// Returns the paths of all znodes below `path` that have unsettled records. Looks at every such record.
+    /// After [`SORTING`] calls, the records are sorted instead, until [`Pending::keep`].
+    pub(super) fn below(&mut self, path: &str) -> BTreeSet<String> {
+        self.searches += 1;
+        if self.searches == SORTING {
+            self.sorted = Some(self.proposed().map(String::from).collect());
+        }
         let start = alloc::format!("{path}/");
         match &self.sorted {
             Some(sorted) => {
@@ -447,7 +449,7 @@ impl Pending {
 
     /// Keeps the changes since [`Pending::begin_undo`].
     pub(super) fn keep(&mut self) {
-        self.sorted = None;
+        (self.sorted, self.searches) = (None, 0);
         if let Some(mut undo) = self.undo.take() {
             let kept = (undo.overwritten.len() * 2).clamp(KEPT_UNDO, MOST_KEPT_UNDO);
             undo.overwritten.clear();

@@ -83,6 +83,44 @@ fn work_of_many_removals_grows_with_their_number_only() {
     assert!(many < 5 * few, "{few} records, then {many}");
 }
 
+/// The number of records that `count` removals examine, each in a request of its own, while none is applied.
+fn work_of_pipelined(count: usize) -> usize {
+    let mut leader = Leader::new();
+    for n in 0..count {
+        leader.propose(&format!("create /a{n}"));
+        leader.propose(&format!("create /a{n}/b"));
+    }
+    leader.apply_all();
+    let before = leader.pending.examined();
+    for n in 0..count {
+        let txn = leader.propose_dialect(&[format!("remove /a{n}")]);
+        assert_eq!(txn, format!("[delete /a{n}/b, delete /a{n}]"));
+    }
+    leader.pending.examined() - before
+}
+
+#[test]
+fn removals_of_applied_znodes_do_not_search_other_writes() {
+    let (few, many) = (work_of_pipelined(100), work_of_pipelined(400));
+    assert!(many < 5 * few, "{few} records, then {many}");
+}
+
+#[test]
+fn a_removal_finds_a_proposed_child_that_takes_the_place_of_a_deleted_one() {
+    let mut leader = Leader::new();
+    for path in ["/a", "/a/b", "/a/b/old", "/a/c"] {
+        leader.propose(&format!("create {path}"));
+    }
+    leader.apply_all();
+    for write in ["delete /a/b/old", "create /a/b/new", "create /a/b/new/d"] {
+        leader.propose(write);
+    }
+    assert_eq!(
+        leader.propose_dialect(&["remove /a".into()]),
+        "[delete /a/c, delete /a/b/new/d, delete /a/b/new, delete /a/b, delete /a]"
+    );
+}
+
 /// Proposes `/a` with 70 children, which are removed in three groups. Some of them have 40 children.
 fn with_families(children: &str, applied: bool) -> Leader {
     let mut leader = Leader::new();
