@@ -649,6 +649,11 @@ mod tests {
         assert_eq!(set(&mut tree, 100 * MOVED), 0);
         tree.start_snapshot();
         let works = [100, 100, 30].map(|len| set(&mut tree, len * MOVED));
-        assert_eq!(works, [100, 0, 70]);
+        // The snapshot keeps long data without a copy.
+        assert_eq!(works, [0, 0, 70]);
+        assert_eq!(set(&mut tree, 15 * MOVED), 15);
+        tree.start_snapshot();
+        let works = [15, 15, 5].map(|len| set(&mut tree, len * MOVED));
+        assert_eq!(works, [15, 0, 10]);
     }
 }

@@ -39,8 +39,6 @@ pub(crate) const FEW_WATCHES: usize = 8;
 const MOST_UNNAMED: u32 = 32 << 20;
 /// Until a znode has had so many bytes of data, deletions free little.
 const MUCH_DATA: usize = 16 << 10;
-/// Until a znode has had so many bytes of data, sets are not looked up.
-const MUCH_REPLACED: usize = 64 << 10;
 /// Most ephemeral znodes of a session by which the events of all are estimated.
 const SAMPLE: usize = 64;
 /// Bytes of their paths from which on fewer are taken.
@@ -138,26 +136,17 @@ fn sum_of_parts(record: &[u8], measure: impl FnMut(MultiOp<'_>) -> usize) -> usi
     parts.map(measure).sum()
 }
 
-/// Returns the [`weight`] of the data that a write's deletions and shorter values free, and copy first during a snapshot. Long writes are not searched.
+/// Returns the [`weight`] of the data that a write's deletions free. Long writes are not searched.
 #[inline]
 pub(crate) fn of_freed(op: OpCode, record: &[u8], tree: &Tree) -> usize {
     if tree.longest_data() < MUCH_DATA {
         return 0;
     }
     let of_path = |path: &str| tree.at_most(path, |znode| znode.data_len());
-    // A lookup for each set slows pipelined ones down, and only a snapshot copies the old value.
-    let sets_count = tree.is_taking_snapshot() && tree.longest_data() >= MUCH_REPLACED;
     let bytes = match op {
         OpCode::Delete => single_path(op, record).map_or(0, of_path),
-        OpCode::SetData if sets_count => {
-            let old = single_path(op, record).map_or(0, of_path);
-            old.saturating_sub(record.len())
-        }
         OpCode::Multi if record.len() < LONG => sum_of_parts(record, |part| match part {
             MultiOp::Delete(_) => of_path(part.path()),
-            MultiOp::SetData(set) if sets_count => {
-                of_path(&set.path).saturating_sub(set.data.map_or(0, <[u8]>::len))
-            }
             _ => 0,
         }),
         _ => 0,

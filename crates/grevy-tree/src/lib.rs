@@ -58,7 +58,7 @@ pub use quota::{Quota, QuotaLimits, QuotaUsage, StatsTrack};
 pub use replay::Replay;
 pub use restore::{Backup, Comparison};
 pub use sessions::Sessions;
-pub use snapshot::SnapshotInfo;
+pub use snapshot::{SnapshotBacklog, SnapshotInfo};
 pub use tree::{TURNS, Tree, TreeConfig};
 pub use watch::{WatchMode, WatchTable, WatcherId, WatcherType};
 pub use znode::{AclId, PathMaker, Znode};

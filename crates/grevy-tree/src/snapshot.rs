@@ -5,15 +5,19 @@
 //! Java server wants parents before their children. Znodes created meanwhile are left out.
 //!
 //! Slices of znodes need only shared access to the tree, and go on beside reads. The head and the end need exclusive access.
-//! Old states that fill whole slices wait in a backlog, which needs exclusive access, too.
+//! Old states that fill whole slices or have long data wait in a backlog. Taking the backlog needs exclusive access, too.
 //!
 //! This module writes a snapshot's body: sessions, access control lists, znodes. The file around it
 //! is written elsewhere.
 
+mod backlog;
 mod lineage;
+
+pub use backlog::SnapshotBacklog;
 
 use crate::acl_table::{self, AclTable};
 use crate::arena::{Arena, NO_PARENT};
+use crate::long_data::LongData;
 use crate::tree::Tree;
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -26,8 +30,6 @@ use lineage::Lineage;
 
 /// Bytes after which a slice ends, however few znodes it has. The tree is locked during a slice.
 const FULL: usize = 128 << 10;
-/// Most bytes of ancestors' data that one change copies. Copies are preferred, because only these can make a snapshot urgent.
-const MOST_COPIED: usize = 32 * FULL;
 /// Most places that a slice looks at. Millions may be vacant after large deletions.
 const MOST_PLACES: u32 = 16 << 10;
 
@@ -60,8 +62,7 @@ impl Tree {
             written: repeat_with(AtomicU64::default).take(words).collect(),
             end: self.arena.end(),
             cursor: AtomicU32::new(0),
-            backlog: VecDeque::new(),
-            backlog_len: 0,
+            backlog: SnapshotBacklog::default(),
             buffer: Vec::new(),
             taken: AtomicUsize::new(0),
             line: Vec::new(),
@@ -85,7 +86,7 @@ impl Tree {
         if progress.write_head(max_znodes.max(1), full, &mut self.acls, out) {
             return true;
         }
-        if progress.write_backlog(full, out)
+        if progress.backlog.write_slice(out)
             || progress.advance(max_znodes.max(1), full, &self.arena, out)
         {
             return true;
@@ -107,12 +108,20 @@ impl Tree {
         progress.is_some_and(|it| it.advance(max_znodes.max(1), full, &self.arena, out))
     }
 
-    /// Takes the next slices at once and without a copy, as far as changed znodes have filled them.
+    /// Takes the next slices at once, as far as changed znodes have filled them. Write all of these before any other slice.
+    pub fn take_changed_for_snapshot(&mut self) -> SnapshotBacklog {
+        self.backlog().map(core::mem::take).unwrap_or_default()
+    }
+
+    /// Like [`Tree::take_changed_for_snapshot`], up to the first znode with long data or a long path.
     pub fn take_snapshot_backlog(&mut self) -> VecDeque<Vec<u8>> {
-        let Some(progress) = self.snapshot.as_mut().filter(|it| it.head.is_none()) else {
-            return VecDeque::new();
-        };
-        core::iter::from_fn(|| progress.take_slice()).collect()
+        core::iter::from_fn(|| self.backlog()?.take_slice()).collect()
+    }
+
+    /// Returns the backlog, once the head is written.
+    fn backlog(&mut self) -> Option<&mut SnapshotBacklog> {
+        let progress = self.snapshot.as_mut().filter(|it| it.head.is_none())?;
+        Some(&mut progress.backlog)
     }
 
     /// Whether a snapshot is in progress.
@@ -120,11 +129,11 @@ impl Tree {
         self.snapshot.is_some()
     }
 
-    /// Bytes of the znodes that were written ahead for the next slices of a snapshot, because they have changed.
+    /// Bytes that were copied for the next slices of a snapshot, because their znodes have changed. Long data are not copied.
     pub fn snapshot_ahead_len(&self) -> usize {
         self.snapshot
             .as_ref()
-            .map_or(0, |it| it.backlog_len + it.ahead().len())
+            .map_or(0, |it| it.backlog.copied() + it.ahead().len())
     }
 
     /// Abandons the snapshot in progress.
@@ -150,22 +159,14 @@ pub(crate) struct Progress {
     end: u32,
     /// Ids below this are done.
     cursor: AtomicU32,
-    /// Znodes that have changed, oldest first.
-    backlog: VecDeque<Saved>,
-    /// Bytes in `backlog`.
-    backlog_len: usize,
+    /// Znodes that have changed.
+    backlog: SnapshotBacklog,
     /// Encoded znodes for the slice behind these.
     buffer: Vec<u8>,
     /// Bytes at the start of `buffer` that a slice has already.
     taken: AtomicUsize,
     /// Ancestors to write; empty between uses.
     line: Vec<u32>,
-}
-
-/// A part of the backlog.
-enum Saved {
-    Slice(Vec<u8>),
-    Lineage(Lineage),
 }
 
 impl Progress {
@@ -181,56 +182,17 @@ impl Progress {
         buffer.drain(..core::mem::take(self.taken.get_mut()));
         self.find_unwritten(id, arena, &mut line);
         if is_long(&line, arena) {
-            self.save_slice(&mut buffer);
-            let lineage = Lineage::of(&line, arena);
-            self.backlog_len += lineage.bytes();
-            self.backlog.push_back(Saved::Lineage(lineage));
+            self.backlog.add_slice(&mut buffer);
+            self.backlog.add_lineage(Lineage::of(&line, arena));
             line.drain(..).for_each(|id| self.mark(id));
         }
         while let Some(id) = line.pop() {
             self.write(id, arena, &mut buffer);
             if buffer.len() >= FULL {
-                self.save_slice(&mut buffer);
+                self.backlog.add_slice(&mut buffer);
             }
         }
         (self.buffer, self.line) = (buffer, line);
-    }
-
-    /// Moves the content of `buffer` to the backlog.
-    fn save_slice(&mut self, buffer: &mut Vec<u8>) {
-        if !buffer.is_empty() {
-            self.backlog_len += buffer.len();
-            // A copy has no spare room.
-            self.backlog.push_back(Saved::Slice(buffer.clone()));
-            buffer.clear();
-        }
-    }
-
-    /// Takes the first part of the backlog, if that is a slice.
-    fn take_slice(&mut self) -> Option<Vec<u8>> {
-        let Saved::Slice(slice) = self.backlog.front_mut()? else {
-            return None;
-        };
-        let slice = core::mem::take(slice);
-        self.backlog.pop_front();
-        self.backlog_len -= slice.len();
-        Some(slice)
-    }
-
-    /// Writes the next slice from the backlog. Returns whether there was one.
-    fn write_backlog(&mut self, full: usize, out: &mut Vec<u8>) -> bool {
-        if let Some(slice) = self.take_slice() {
-            out.extend_from_slice(&slice);
-            return true;
-        }
-        let Some(Saved::Lineage(lineage)) = self.backlog.front_mut() else {
-            return false;
-        };
-        if !lineage.write(full, out) {
-            self.backlog_len -= lineage.bytes();
-            self.backlog.pop_front();
-        }
-        true
     }
 
     /// The znodes that were written ahead, and are in no slice yet.
@@ -327,15 +289,14 @@ impl Progress {
     }
 }
 
-/// Whether the paths in a line of znodes would fill a slice, or copying the ancestors' data would take long.
+/// Whether the paths in a line of znodes would fill a slice, or one of the znodes has long data.
 fn is_long(line: &[u32], arena: &Arena) -> bool {
-    let [deepest, ancestors @ ..] = line else {
-        return false;
+    let has_long_data = |&id: &u32| arena.node(id).data_len() >= LongData::SHORTEST;
+    let has_long_paths = match line {
+        [deepest, _, ..] => line.len().saturating_mul(arena.path_len(*deepest)) > FULL,
+        _ => false,
     };
-    let data = ancestors.iter().map(|&id| arena.node(id).data_len());
-    !ancestors.is_empty()
-        && (line.len().saturating_mul(arena.path_len(*deepest)) > FULL
-            || data.sum::<usize>() > MOST_COPIED)
+    has_long_paths || line.iter().any(has_long_data)
 }
 
 /// Source: `DataTree.serializeNodeData`.
@@ -583,6 +544,55 @@ mod tests {
         });
         assert!(longest < 2 * FULL, "{longest}");
         assert_eq!(loaded.digest(), digest);
+    }
+
+    #[test]
+    fn long_data_that_are_replaced_or_deleted_are_kept_without_a_copy() {
+        let (mut tree, stat) = (tree(), StatPersisted::default());
+        let paths: Vec<_> = (0..40).map(|n| format!("/{n}")).collect();
+        for (path, n) in paths.iter().zip(0..) {
+            tree.insert(ROOT, path, Some(&[n; FULL / 4]), OPEN, &stat);
+        }
+        let digest = tree.digest();
+        let (loaded, _) = copy(&mut tree, |tree| {
+            for (n, path) in paths.iter().enumerate().rev() {
+                let id = tree.find(path).unwrap();
+                tree.preserve(id);
+                if n % 2 == 0 {
+                    tree.replace_data(id, Some(&[255; FULL / 4]));
+                } else {
+                    tree.remove(id, path);
+                }
+            }
+            assert!(tree.snapshot_ahead_len() < FULL / 4);
+        });
+        assert_eq!(loaded.digest(), digest);
+    }
+
+    #[test]
+    fn a_backlog_that_is_taken_counts_long_data_and_needs_no_tree() {
+        let (mut tree, stat) = (tree(), StatPersisted::default());
+        let top = tree.insert(ROOT, "/a", Some(&[1; FULL]), OPEN, &stat);
+        let paths: Vec<_> = (0..30).map(|n| format!("/a/{n}")).collect();
+        for (path, len) in paths.iter().zip([10, FULL, 10].into_iter().cycle()) {
+            tree.insert(top, path, Some(&vec![7; len]), OPEN, &stat);
+        }
+        let (info, mut body) = (tree.start_snapshot(), Vec::new());
+        for path in &paths {
+            let id = tree.find(path).unwrap();
+            tree.preserve(id);
+            tree.remove(id, path);
+        }
+        assert!(tree.take_changed_for_snapshot().is_empty());
+        assert!(tree.snapshot_slice(1, &mut body));
+        let mut backlog = tree.take_changed_for_snapshot();
+        assert_eq!(backlog.bytes() / FULL, 11);
+        while backlog.write_slice(&mut body) {}
+        assert!(backlog.is_empty() && backlog.bytes() == 0);
+        while tree.snapshot_slice(1, &mut body) {}
+        let mut loader = Loader::new(tree.config().clone(), Zxid(0));
+        loader.feed(&body).unwrap();
+        assert_eq!(loader.finish().unwrap().digest(), info.digest);
     }
 
     #[test]

@@ -287,7 +287,7 @@ fn a_deletion_weighs_as_much_as_the_data_that_it_frees() {
 }
 
 #[test]
-fn shorter_deletions_emptied_values_and_ends_of_sessions_weigh_their_data_too() {
+fn shorter_deletions_and_ends_of_sessions_weigh_their_data_too() {
     let mut world = World::new();
     let (client, _) = world.connect();
     let fill = |world: &mut World, path, flags, len| {
@@ -297,9 +297,6 @@ fn shorter_deletions_emptied_values_and_ends_of_sessions_weigh_their_data_too() 
     };
     fill(&mut world, "/a", 0, 60_000);
     assert!(weight_of(&mut world, client, |it| it.delete(client, "/a")) > 60_000);
-    fill(&mut world, "/b", 0, 500_000);
-    world.tree.start_snapshot();
-    assert!(weight_of(&mut world, client, |it| it.set(client, "/b", b"")) > 500_000);
     fill(&mut world, "/c", 1, 500_000);
     let close = |it: &mut World| it.send(client, OpCode::CloseSession, &());
     assert!(weight_of(&mut world, client, close) > 500_000);

@@ -19,6 +19,7 @@ mod reprieve;
 pub mod run_number;
 pub mod shared;
 pub mod snapshot_board;
+mod snapshot_slices;
 pub mod snapshot_thread;
 
 use grevy_node::ClientId;

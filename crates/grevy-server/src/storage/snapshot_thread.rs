@@ -5,25 +5,15 @@
 use crate::storage::options;
 use crate::storage::shared::Shared;
 use crate::storage::snapshot_board::Written;
-use crate::tree_lock::TreeLock;
+use crate::storage::snapshot_slices::{Slices, pieces};
 use grevy_storage::DiskError;
 use grevy_storage::pace::{PIECE, Pace};
 use grevy_storage::snapshot::{SnapshotFile, SnapshotWriter};
 use grevy_tree::SnapshotInfo;
-use std::collections::VecDeque;
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Instant;
 use tracing::{error, info};
-
-/// Znodes in a slice, which is serialised while writes wait for the tree.
-const SLICE: usize = 256;
-/// Pause after a slice, as a multiple of the time that the slice took.
-const REST: u32 = 4;
-/// Pause after a slice of an urgent snapshot.
-const URGENT_REST: u32 = 1;
-/// Slices of changed znodes in memory that make a snapshot urgent. Each has 128 KiB or more.
-const LONG_BACKLOG: usize = 32;
 
 /// The end of a snapshot that has not failed.
 enum Ended {
@@ -122,26 +112,27 @@ fn write(shared: &Shared, info: SnapshotInfo) -> Result<Ended, DiskError> {
     let mut writer = board.at_disk(|| shared.store.snapshot(info.zxid, compression))?;
     shared.node.snapshot_readable();
     let mut pace = Pace::default();
-    let mut rest = REST;
+    let mut slices = Slices::default();
     let mut bytes = Vec::with_capacity(PIECE + (64 << 10));
-    let mut backlog = VecDeque::new();
     loop {
-        let Some(more) = slice(&shared.tree, &mut backlog, &mut bytes, rest) else {
+        let Some(more) = slices.append_next(&shared.tree, &mut bytes) else {
             return board.at_disk(|| writer.abort()).map(|()| Ended::GivenUp);
         };
         if bytes.len() >= PIECE || !more {
             if more && shared.node.is_snapshot_superseded() {
                 return give_up(shared, writer).map(|()| Ended::Superseded);
             }
-            if rest == URGENT_REST
-                || backlog.len() >= LONG_BACKLOG
-                || shared.node.is_snapshot_urgent()
-            {
-                rest = URGENT_REST;
-                pace.hurry();
-                writer.hurry();
-            }
-            if let Err(error) = pace.piece(|| board.at_disk(|| writer.write(&bytes))) {
+            slices.is_awaited = slices.is_awaited || shared.node.is_snapshot_urgent();
+            let written = pieces(&bytes).try_for_each(|piece| {
+                if slices.is_urgent() {
+                    pace.hurry();
+                    writer.hurry();
+                } else {
+                    writer.slow_down();
+                }
+                pace.piece(|| board.at_disk(|| writer.write(piece)))
+            });
+            if let Err(error) = written {
                 // Best effort: the next start removes it, too.
                 let _ = board.at_disk(|| writer.abort());
                 if error.is_full() {
@@ -161,39 +152,6 @@ fn write(shared: &Shared, info: SnapshotInfo) -> Result<Ended, DiskError> {
             return give_up(shared, writer).map(|()| Ended::GivenUp);
         }
     }
-}
-
-/// Appends a slice of the tree to `bytes`, and pauses for `rest` times as long. Returns whether more
-/// will come; `None` if somebody else has given the snapshot up. `backlog`: slices that were taken from the tree already.
-fn slice(
-    tree: &TreeLock,
-    backlog: &mut VecDeque<Vec<u8>>,
-    bytes: &mut Vec<u8>,
-    rest: u32,
-) -> Option<bool> {
-    if let Some(slice) = backlog.pop_front() {
-        bytes.extend_from_slice(&slice);
-        let is_given_up = tree.try_glance().is_some_and(|it| !it.is_taking_snapshot());
-        return (!is_given_up).then_some(true);
-    }
-    if then_rest(tree.read(), rest, |tree| tree.snapshot_znodes(SLICE, bytes)) {
-        return Some(true);
-    }
-    then_rest(tree.write(), rest, |tree| {
-        *backlog = tree.take_snapshot_backlog();
-        tree.is_taking_snapshot()
-            .then(|| !backlog.is_empty() || tree.snapshot_slice(SLICE, bytes))
-    })
-}
-
-/// Does some work under a lock, unlocks, and pauses for `rest` times as long as the work took.
-fn then_rest<G, R>(mut guard: G, rest: u32, work: impl FnOnce(&mut G) -> R) -> R {
-    let start = Instant::now();
-    let result = work(&mut guard);
-    let took = start.elapsed();
-    drop(guard);
-    std::thread::sleep(took * rest);
-    result
 }
 
 fn give_up(shared: &Shared, writer: SnapshotWriter) -> Result<(), DiskError> {

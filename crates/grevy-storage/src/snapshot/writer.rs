@@ -140,6 +140,11 @@ impl SnapshotWriter {
         self.step = URGENT;
     }
 
+    /// Takes [`hurry`](Self::hurry) back.
+    pub fn slow_down(&mut self) {
+        self.step = CHUNK as u64;
+    }
+
     fn begin_at(
         disk: Arc<dyn Disk>,
         temporary: PathBuf,

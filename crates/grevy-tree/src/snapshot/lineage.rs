@@ -1,7 +1,7 @@
 //! The old states of a znode and its ancestors, with one path for all.
 //!
 //! A snapshot has the whole path of each znode. Thousands of levels below a long name would take gigabytes at once.
-//! Long data are shared with the tree, because each level may have a megabyte.
+//! Long data are shared with the tree, because copies would keep writers waiting.
 
 use super::write_metadata;
 use crate::arena::Arena;
@@ -14,7 +14,8 @@ pub(super) struct Lineage {
     /// The path of the deepest znode. All other paths are its beginnings.
     path: Vec<u8>,
     znodes: Vec<OldZnode>,
-    bytes: usize,
+    copied: usize,
+    shared: usize,
 }
 
 struct OldZnode {
@@ -29,15 +30,16 @@ impl Lineage {
     pub fn of(ids: &[u32], arena: &Arena) -> Self {
         let mut path = Vec::new();
         let mut len = ids.first().map_or(0, |&id| arena.write_path(id, &mut path));
-        let mut bytes = len;
+        let (mut copied, mut shared) = (len, 0);
         let save = |&id: &u32| {
             let (path_len, long_data, mut rest) = (len, arena.long_data(id), Vec::new());
-            if long_data.is_none() {
-                arena.data(id).encode(&mut rest);
+            match &long_data {
+                Some(data) => shared += data.bytes().len(),
+                None => arena.data(id).encode(&mut rest),
             }
             write_metadata(id, arena, &mut rest);
             len = len.saturating_sub(arena.name(id).len() + 1);
-            bytes += rest.len();
+            copied += rest.len();
             OldZnode {
                 path_len,
                 long_data,
@@ -48,13 +50,19 @@ impl Lineage {
         Self {
             path,
             znodes,
-            bytes,
+            copied,
+            shared,
         }
     }
 
     /// The bytes that were copied.
-    pub fn bytes(&self) -> usize {
-        self.bytes
+    pub fn copied(&self) -> usize {
+        self.copied
+    }
+
+    /// The bytes of long data, which were not copied.
+    pub fn shared(&self) -> usize {
+        self.shared
     }
 
     /// Writes znodes from the top, up to the one with which `out` has `full` bytes. Returns whether some are left.
