@@ -6,6 +6,7 @@
 mod broadcast;
 mod dialling;
 mod discovery;
+mod patience;
 mod replaced;
 mod synchronise;
 
@@ -81,10 +82,7 @@ pub(crate) struct Learner {
     /// Whether UPTODATE came before this server had acknowledged NEWLEADER: a quorum of others had.
     is_established: bool,
     healed: bool,
-    /// Whether another voter has looked for a leader while this server joins.
-    is_needed: bool,
-    /// Since when this server waits for the leader's history although it is needed.
-    kept_since: Option<Time>,
+    demand: patience::Demand,
     /// The time of the next attempt, after a connection that ended without an answer.
     redial: Option<Time>,
     /// The time of a Java leader's first answer in a phase.
@@ -153,8 +151,7 @@ impl Learner {
             brought_data: false,
             is_established: false,
             healed: false,
-            is_needed: false,
-            kept_since: None,
+            demand: patience::Demand::default(),
             redial: None,
             first_answer: None,
         }
@@ -216,24 +213,6 @@ impl Learner {
     /// The epoch that was agreed on, once it is.
     pub fn epoch(&self) -> Epoch {
         self.epoch
-    }
-
-    /// Notes that another voter looks for a leader in another round. That voter may need this server.
-    pub fn hear_of_election(&mut self) {
-        self.is_needed = true;
-    }
-
-    /// Starts or ends the time for which a Grevy leader may keep this server waiting while another voter needs it.
-    /// An observer at a follower has the same time, because it can try the other servers.
-    pub fn note_wait(&mut self, common: &Common, now: Time) {
-        let waits = self.phase == Phase::Promised && (self.is_needed || self.master.is_some());
-        let is_kept = waits && common.may_be_grevy(self.dials());
-        self.kept_since = is_kept.then(|| self.kept_since.unwrap_or(now));
-    }
-
-    /// When this server leaves a leader that sends only pings.
-    pub fn gives_up_at(&self, common: &Common) -> Option<Time> {
-        Some(self.kept_since? + common.agreement())
     }
 
     /// Sets how long the leader may be silent while this server joins. A Grevy leader sends pings from LEADERINFO on, except inside a

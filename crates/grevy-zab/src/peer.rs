@@ -372,24 +372,9 @@ impl Peer {
             }
             Role::Learning(learner) => match &mut self.relay {
                 Some(relay) => relay.handle_timeout(&mut self.common, now),
-                None if learner
-                    .gives_up_at(&self.common)
-                    .is_some_and(|at| at <= now) =>
-                {
-                    let why = match learner.dials() == learner.leader {
-                        true => {
-                            "the leader has not begun to send its history, and another voter looks for a leader"
-                        }
-                        false => {
-                            "the follower that serves this observer has not begun to send its history"
-                        }
-                    };
-                    Err(RoleEnded(why.into()))
-                }
-                None => {
-                    learner.redial(&mut self.common, now);
-                    Ok(())
-                }
+                None => learner
+                    .check_wait(&self.common, now)
+                    .map(|()| learner.redial(&mut self.common, now)),
             },
             Role::Retired => Ok(()),
         };

@@ -74,10 +74,25 @@ pub(crate) fn empty_in(epoch: Epoch) -> Peer {
 
 /// Server 1 of so many, without any data.
 pub(crate) fn empty_among(voters: i64) -> Peer {
-    let line = |id| alloc::format!("server.{id}=s{id}:1:2\n");
-    let members = EnsembleMembers::parse(&(1..=voters).map(line).collect::<String>()).unwrap();
-    let zero = Zxid::ZERO;
+    let (members, zero) = (members(voters), Zxid::ZERO);
     recovered(members, 1, zero, zero, Epoch(0), VoterStatus::Empty)
+}
+
+/// Server 1 of so many, in epoch 1.
+pub(crate) fn member_among(voters: i64, base: Zxid, last: Zxid) -> Peer {
+    recovered(
+        members(voters),
+        1,
+        base,
+        last,
+        Epoch(1),
+        VoterStatus::Normal,
+    )
+}
+
+fn members(voters: i64) -> EnsembleMembers {
+    let line = |id| alloc::format!("server.{id}=s{id}:1:2\n");
+    EnsembleMembers::parse(&(1..=voters).map(line).collect::<String>()).unwrap()
 }
 
 fn recovered(

@@ -174,7 +174,7 @@ impl Leader {
                 && past.epoch < i64::from(self.epoch.0)
         };
         self.mode == Mode::Leads
-            && self.is_established()
+            && self.phase >= Phase::Synchronisation
             && accepted > self.epoch
             && accepted >= common.least_epoch
             && accepted.0 - self.epoch.0 <= MOST_FAILED_EPOCHS

@@ -353,6 +353,18 @@ mod tests {
     }
 
     #[test]
+    fn a_leader_leaves_a_silent_learner_for_a_voter_that_needs_a_later_epoch() {
+        let mut peer = sending_snapshot();
+        peer.common.timing.init = Duration::from_secs(3600);
+        let mut past = crate::past::Past::default();
+        (past.epoch, past.run) = (1, 7);
+        peer.common.pasts.insert(ServerId(3), past);
+        introduce_grevy(&mut peer, Time(0), LinkId(3), 3, 3);
+        assert_eq!(gives_up(&mut peer, 1..=35), Some(1));
+        assert_eq!(peer.common.least_epoch, Epoch(4));
+    }
+
+    #[test]
     fn a_leader_leaves_a_java_learner_that_keeps_voting_for_itself() {
         for (votes, expected) in [(&[1, 1][..], Some(9)), (&[1], None), (&[1, 1, 2], None)] {
             let mut peer = sending_snapshot();

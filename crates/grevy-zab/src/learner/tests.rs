@@ -3,8 +3,8 @@ use crate::Peer;
 use crate::output::LinkId;
 use crate::past::Past;
 use crate::testing::{
-    agreed_member, at, empty_in, follower, incomplete, member, outputs, promise, promise_to, save,
-    says,
+    agreed_member, at, empty_in, follower, incomplete, member, member_among, outputs, promise,
+    promise_to, save, says,
 };
 use crate::time::Time;
 use alloc::vec::Vec;
@@ -295,6 +295,51 @@ fn a_learner_that_is_kept_waiting_leaves_when_another_voter_needs_it() {
     outputs(&mut peer);
     peer.handle_timeout(Time(7_500_000));
     assert!(looks(&outputs(&mut peer)));
+}
+
+/// Returns server 1 of five, which has the history of server 2 and waits for UPTODATE. Servers 4 and 5 look for a leader.
+fn entered_beside_two_that_look() -> Peer {
+    let mut peer = member_among(5, at(1, 3), at(1, 7));
+    for server in [4, 5, 3] {
+        let said = says(PeerState::Following, 2, at(1, 7));
+        peer.handle_notification(Time(0), ServerId(server), &said);
+    }
+    promise_to(&mut peer, 2, LINK, true);
+    let (zxid, config) = (at(2, 0), format!("{}", peer.members().committed()).into());
+    peer.handle_packet(Time(0), LINK, Packet::Diff(at(1, 7)));
+    peer.handle_packet(Time(0), LINK, Packet::NewLeader { zxid, config });
+    save(&mut peer);
+    tell(&mut peer, 2, PeerState::Leading, 1);
+    for server in [4, 5] {
+        assert_eq!(peer.next_timeout(), None);
+        tell(&mut peer, server, PeerState::Looking, 9);
+    }
+    peer
+}
+
+#[test]
+fn a_learner_with_the_history_leaves_a_leader_without_a_quorum_for_one_that_looks() {
+    let mut peer = entered_beside_two_that_look();
+    assert_eq!(peer.next_timeout(), Some(Time(7_500_000)));
+    outputs(&mut peer);
+    peer.handle_timeout(Time(7_500_000));
+    assert!(looks(&outputs(&mut peer)));
+}
+
+#[test]
+fn a_learner_with_the_history_stays_once_too_few_look_or_the_leader_is_established() {
+    let changes: [fn(&mut Peer); 3] = [
+        |peer| tell(peer, 4, PeerState::Following, 1),
+        |peer| peer.handle_peer(Time(0), ServerId(4), false),
+        |peer| peer.handle_packet(Time(0), LINK, Packet::UpToDate),
+    ];
+    for change in changes {
+        let mut peer = entered_beside_two_that_look();
+        change(&mut peer);
+        outputs(&mut peer);
+        peer.handle_timeout(Time(7_500_000));
+        assert!(!looks(&outputs(&mut peer)));
+    }
 }
 
 fn configuration(version: Zxid) -> Arc<EnsembleMembers> {

@@ -63,10 +63,7 @@ impl Peer {
                 self.judge(now, result);
             }
             Role::Learning(learner) => {
-                let looks = message.state == PeerState::Looking && self.common.is_voter(from);
-                if looks && message.round != self.round {
-                    learner.hear_of_election();
-                }
+                learner.note_vote(&self.common, self.round, from, message);
                 self.answer(from, message);
             }
         }
@@ -115,6 +112,7 @@ impl Peer {
                     false => self.await_call(now),
                 }
             }
+            Role::Learning(learner) if !connected => learner.forget_vote(server),
             _ => {}
         }
         self.advance(now);
