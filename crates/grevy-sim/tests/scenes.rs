@@ -742,6 +742,15 @@ fn a_connected_quorum_elects_a_leader_beside_candidates_that_few_reach() {
     }
 }
 
+/// With these seeds, the ensemble's first write reaches only a minority, whose best server too few others reach.
+#[test]
+fn a_candidate_that_few_reach_makes_way_although_most_voters_have_no_data() {
+    for seed in [301_307, 9_801_263, 9_801_386] {
+        let outcome = partial_partition(seed, Ports::Quorum, Duration::from_secs(40));
+        assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+    }
+}
+
 #[test]
 fn slow_votes_in_a_partial_partition_end_in_a_leader() {
     for (ports, seed) in [

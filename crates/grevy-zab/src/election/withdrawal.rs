@@ -149,21 +149,22 @@ impl Election {
             && !self.memberships.committed().quorum.is_quorum(may_vote)
     }
 
-    /// Whether a quorum of the others is connected and has all its data, one of them in this server's epoch. A Java server
-    /// does not count, because it votes with an emptied disk, too.
+    /// Whether a quorum of the others is connected and has all its data, and one of them in this server's epoch may lead.
+    /// A Java server does not count, because it votes with an emptied disk, too.
     fn is_dispensable(&self) -> bool {
-        let rejected = self.rejected();
         let counts = |server| {
             let takes_part = |it: &Peer| it.connected == Some(true) && !self.stays_out(server, it);
             let is_whole =
                 |it: &Past| it.run != 0 && !matches!(it.holds, Holds::Nothing | Holds::Remains);
             self.peers.get(&server).is_some_and(takes_part)
                 && self.pasts.get(&server).is_some_and(is_whole)
-                && !rejected.contains(&server)
+                && !self.is_excluded(server)
         };
-        let is_current =
-            |(server, it): (&ServerId, &Past)| counts(*server) && it.epoch >= self.candidate.epoch;
-        self.memberships.is_quorum(counts) && self.pasts.iter().any(is_current)
+        // A server that has missed the first write cannot lead, but votes.
+        let may_lead = |(server, it): (&ServerId, &Past)| {
+            counts(*server) && it.epoch >= self.candidate.epoch && !self.is_outdone(*server)
+        };
+        self.memberships.is_quorum(counts) && self.pasts.iter().any(may_lead)
     }
 
     /// Whether a better candidate has withdrawn. Worse ones depend on this server's decision, so no two servers wait for each other.
