@@ -757,6 +757,9 @@ fn slow_votes_in_a_partial_partition_end_in_a_leader() {
         (Ports::Both, 300_252),
         (Ports::Both, 407_166),
         (Ports::Election, 301_684),
+        // With these seeds, a voter that cannot reach the candidate begins new rounds while the others wait for slow votes.
+        (Ports::Both, 9_802_278),
+        (Ports::Both, 9_802_898),
     ] {
         let outcome = partial_partition(seed, ports, Duration::from_secs(5));
         assert!(outcome.violations.is_empty(), "{}", outcome.failure());

@@ -18,6 +18,7 @@ mod parted;
 mod pasts;
 mod report;
 mod rivals;
+mod slow_votes;
 mod vote;
 mod withdrawal;
 
@@ -36,6 +37,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 use grevy_proto::election::{Notification, PeerState};
 use grevy_proto::{ServerId, Zxid};
+use slow_votes::SlowVotes;
 use vote::{Record, supporters};
 use withdrawal::Yield;
 
@@ -110,7 +112,7 @@ pub struct Election {
     /// While a quorum agrees: the end of the wait for better votes.
     finalize_at: Option<Time>,
     /// See [`Election::wait_at_least`].
-    least_wait: Duration,
+    slow_votes: SlowVotes,
     /// A server that is left out until this time; see [`Election::shun`].
     shunned: Option<(ServerId, Time)>,
     /// A leader that is not joined before this time; see [`Election::put_off`].
@@ -151,7 +153,7 @@ impl Election {
             has_withdrawn: false,
             yields: None,
             finalize_at: None,
-            least_wait: Duration::ZERO,
+            slow_votes: SlowVotes::default(),
             shunned: None,
             put_off: None,
             outputs: VecDeque::new(),
@@ -168,12 +170,6 @@ impl Election {
     /// be longer than either tries to reach a leader.
     pub fn shun(&mut self, server: ServerId, until: Time) {
         self.shunned = Some((server, until));
-    }
-
-    /// Waits this long for a better vote once a quorum agrees, even if none seems possible. Others may pass on the vote of
-    /// a server that is not connected here.
-    pub(crate) fn wait_at_least(&mut self, wait: Duration) {
-        self.least_wait = wait;
     }
 
     /// Makes the end of a [`shun`](Self::shun) due.
@@ -594,7 +590,7 @@ impl Election {
             true => self.config.begin_wait,
             false => self.config.finalize_wait,
         };
-        let least = self.wait_for_slow_votes();
+        let least = self.wait_for_slow_votes(now);
         let latest = now + wait.max(least);
         let finalize_at = self.finalize_at.map_or(latest, |at| at.min(latest));
         self.finalize_at = Some(finalize_at);
@@ -602,14 +598,6 @@ impl Election {
             || !least.is_zero() || self.better_vote_may_come() || self.rival_may_come(&supporters);
         if now >= finalize_at || !waits() {
             self.finish(self.proposal, supporters, false);
-        }
-    }
-
-    /// The [least wait](Self::wait_at_least), unless a candidate that has withdrawn or is left out could stand again meanwhile.
-    fn wait_for_slow_votes(&self) -> Duration {
-        match self.shunned.is_some() || self.better_one_has_withdrawn() {
-            true => Duration::ZERO,
-            false => self.least_wait,
         }
     }
 
@@ -697,6 +685,7 @@ impl Election {
     fn propose(&mut self, vote: Vote) {
         self.proposal = vote;
         self.cast.insert(vote.leader, vote);
+        self.slow_votes.take_up(&vote);
         self.finalize_at = None;
         self.send_all();
     }

@@ -81,6 +81,23 @@ fn nobody_waits_for_slow_votes_while_a_better_candidate_has_withdrawn() {
     }
 }
 
+#[test]
+fn the_wait_for_slow_votes_outlasts_rounds_unless_a_better_vote_comes() {
+    for (between, ends_at) in [("1.5.2@2", 3_000), ("1.9.3@2", 5_000)] {
+        let mut election = start(3, VoterStatus::Normal);
+        election.wait_at_least(Duration::from_secs(3));
+        for (time, vote) in [(0, "1.5.2@1"), (1_000, between), (2_000, "1.5.2@3")] {
+            election.handle_notification(at(time), ServerId(2), &said(Looking, vote));
+        }
+        let is_elected = |time: &u64| {
+            election.handle_timeout(at(*time));
+            last_output(&mut election) == "=1.5.2@3 by 1,2"
+        };
+        let end = (2_500..9_000).step_by(500).find(is_elected);
+        assert_eq!(end, Some(ends_at), "{between}");
+    }
+}
+
 /// Returns server 1 of three, which its electors did not reach. Both others have `told` what they hold, and in which epoch.
 fn yielding(told: Option<(Holds, i64)>) -> Election {
     let past = |(holds, epoch)| Past {
