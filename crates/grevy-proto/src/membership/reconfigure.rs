@@ -6,6 +6,7 @@ use super::{EnsembleMembers, Member, MembershipError, Quorum};
 use crate::{ErrorCode, HostPort, ServerId};
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
 use core::fmt;
 use core::net::IpAddr;
 
@@ -129,16 +130,16 @@ impl EnsembleMembers {
             members.remove(&id);
         }
         let mut used = UsedAddresses::default();
-        members
-            .iter()
-            .for_each(|(id, member)| used.add(*id, member));
+        for (id, member) in &members {
+            // Whole memberships may share addresses.
+            let _ = used.add(*id, member);
+        }
         for text in list(joining) {
             let (id, member) = joiner(text).ok_or_else(|| ReconfigError::Joining(text.into()))?;
             if let Some(before) = members.get(&id) {
                 used.remove(id, before);
             }
-            used.check(id, &member)?;
-            used.add(id, &member);
+            used.add(id, &member)?;
             members.insert(id, member);
         }
         Ok(Self {
@@ -149,35 +150,41 @@ impl EnsembleMembers {
     }
 }
 
-/// The servers that have each address. A request may name thousands of servers, and whole memberships may share addresses.
+/// The ports in use on each host, with their servers. A request may name thousands of servers.
 #[derive(Default)]
-struct UsedAddresses(BTreeMap<HostPort, BTreeSet<ServerId>>);
+struct UsedAddresses(BTreeMap<Box<str>, BTreeSet<(u16, ServerId)>>);
 
 impl UsedAddresses {
-    fn add(&mut self, id: ServerId, member: &Member) {
-        for address in member.own_addresses() {
-            self.0.entry(address).or_default().insert(id);
-        }
-    }
-
-    fn remove(&mut self, id: ServerId, member: &Member) {
-        for address in member.own_addresses() {
-            self.0.entry(address).or_default().remove(&id);
-        }
-    }
-
-    /// Refuses a joining server that has an address of another one.
-    fn check(&self, server: ServerId, member: &Member) -> Result<(), ReconfigError> {
-        member.own_addresses().try_for_each(|address| {
-            match self.0.get(&address).and_then(BTreeSet::first) {
-                Some(&by) => Err(ReconfigError::AddressInUse {
-                    server,
-                    address,
-                    by,
-                }),
-                None => Ok(()),
+    /// Adds all addresses of a server. Returns an error for the first one that another server has, too.
+    fn add(&mut self, server: ServerId, member: &Member) -> Result<(), ReconfigError> {
+        let mut result = Ok(());
+        for of_host in member.own_addresses().chunk_by(|a, b| a.0 == b.0) {
+            let ports = self.0.entry(of_host[0].0.into()).or_default();
+            for &(host, port) in of_host {
+                let mut users =
+                    ports.range((port, ServerId(i64::MIN))..=(port, ServerId(i64::MAX)));
+                if result.is_ok()
+                    && let Some(&(_, by)) = users.find(|(_, user)| *user != server)
+                {
+                    let host = host.into();
+                    result = Err(ReconfigError::AddressInUse {
+                        server,
+                        address: HostPort { host, port },
+                        by,
+                    });
+                }
+                ports.insert((port, server));
             }
-        })
+        }
+        result
+    }
+
+    fn remove(&mut self, server: ServerId, member: &Member) {
+        for (host, port) in member.own_addresses() {
+            if let Some(ports) = self.0.get_mut(host) {
+                ports.remove(&(port, server));
+            }
+        }
     }
 }
 
@@ -200,17 +207,15 @@ fn joiner(text: &str) -> Option<(ServerId, Member)> {
 impl Member {
     /// Addresses that no other server can have. Loopback and wildcard addresses are left out,
     /// because every machine has them.
-    fn own_addresses(&self) -> impl Iterator<Item = HostPort> {
+    fn own_addresses(&self) -> Vec<(&str, u16)> {
         let peers = self.addresses.iter().flat_map(|address| {
-            [address.quorum_port, address.election_port].map(|port| HostPort {
-                host: address.host.clone(),
-                port,
-            })
+            [address.quorum_port, address.election_port].map(|port| (&*address.host, port))
         });
         let clients = [&self.client, &self.secure_client].into_iter().flatten();
         peers
-            .chain(clients.cloned())
-            .filter(|address| !is_everywhere(&address.host))
+            .chain(clients.map(|address| (&*address.host, address.port)))
+            .filter(|(host, _)| !is_everywhere(host))
+            .collect()
     }
 }
 
