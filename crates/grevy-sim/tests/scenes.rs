@@ -156,6 +156,20 @@ fn short_reigns_in_turmoil_break_nothing() {
     }
 }
 
+/// With this seed, a voter loses its leader while it takes over the only write, a multi that has failed.
+#[test]
+fn an_interrupted_join_does_not_pass_for_a_backup_of_another_ensemble() {
+    let outcome = short_reigns(9_830_353, None);
+    assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+}
+
+/// With this seed, a follower restarts, and promises itself a later epoch while its leader goes on.
+#[test]
+fn a_former_follower_with_a_failed_promise_gets_in_again() {
+    let outcome = short_reigns_in_turmoil(9_841_082);
+    assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+}
+
 #[test]
 fn a_forgotten_truncation_is_seen_in_short_reigns() {
     let bug = Some(Bug::ForgetsTruncation);

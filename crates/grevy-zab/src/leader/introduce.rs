@@ -169,9 +169,12 @@ impl Leader {
             let is_whole = past.run != 0 && past.holds != Holds::Remains;
             let makes_way = past.holds == Holds::Nothing
                 || past.holds != Holds::Data && common.written == Written::Data;
+            let epoch = i64::from(self.epoch.0);
+            let has_followed =
+                past.epoch == epoch && past.end.is_some_and(|end| end <= common.history.last());
             is_whole
                 && (makes_way || !differ(past.origin.number, common.number))
-                && past.epoch < i64::from(self.epoch.0)
+                && (past.epoch < epoch || has_followed)
         };
         self.mode == Mode::Leads
             && self.phase >= Phase::Synchronisation

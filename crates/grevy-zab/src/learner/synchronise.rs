@@ -179,9 +179,12 @@ impl Learner {
                 self.unacknowledged.push_back(entry.zxid);
             }
             if common.makes_way {
-                // Until the epoch is entered, the data here belongs to neither history. The installation
-                // saves that. Known commits are given up, too.
-                common.number = 0;
+                // Until the epoch is entered, the data here belongs to neither of two histories. The installation
+                // saves that. Within one history, the number stays: others would make way for a backup without one.
+                if common.number != self.history {
+                    common.number = 0;
+                }
+                // Known commits are given up, too.
                 common.witnessed = Zxid(-1);
             }
             common.output(Output::InstallSnapshot { zxid, kept });

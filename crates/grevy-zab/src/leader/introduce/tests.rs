@@ -6,7 +6,7 @@ use crate::testing::{
 use crate::time::Time;
 use core::time::Duration;
 use grevy_proto::quorum::Packet;
-use grevy_proto::{Epoch, ServerId};
+use grevy_proto::{Epoch, ServerId, Zxid};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -142,6 +142,21 @@ fn a_leader_takes_a_later_epoch_for_a_voter_whose_other_history_makes_way() {
         introduce_grevy(&mut peer, Time(0), LinkId(10), 3, 11);
         peer.handle_timeout(Time(0) + peer.common.timing.tick);
         assert_eq!(!peer.leads(), steps_down, "{written:?} {holds:?}");
+    }
+}
+
+#[test]
+fn a_leader_takes_a_later_epoch_for_its_former_follower_but_not_for_a_longer_history() {
+    for (later_epochs, further_txns, steps_down) in [(0, 0, true), (0, 1, false), (1, 0, false)] {
+        let mut peer = established(0);
+        let mut past = Past::default();
+        (past.holds, past.run) = (Holds::Data, 7);
+        past.epoch = i64::from(peer.epoch().0) + later_epochs;
+        past.end = Some(Zxid(peer.last().0 + further_txns));
+        peer.common.pasts.insert(ServerId(3), past);
+        introduce_grevy(&mut peer, Time(0), LinkId(10), 3, 11);
+        peer.handle_timeout(Time(0) + peer.common.timing.tick);
+        assert_eq!(!peer.leads(), steps_down, "{later_epochs} {further_txns}");
     }
 }
 

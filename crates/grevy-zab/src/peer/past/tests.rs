@@ -136,6 +136,32 @@ fn a_server_that_makes_way_says_that_it_has_nothing() {
 }
 
 #[test]
+fn a_server_that_makes_way_keeps_its_number_only_within_one_history() {
+    for (history, kept) in [(98, 98), (99, 0), (0, 0)] {
+        let mut peer = member(1, at(1, 3), at(1, 7));
+        peer.set_written(Written::Nothing);
+        for (from, state) in [(2, PeerState::Leading), (3, PeerState::Following)] {
+            peer.handle_notification(Time(0), ServerId(from), &says(state, 2, at(1, 9)));
+        }
+        (peer.common.number, peer.common.makes_way) = (98, true);
+        peer.link_dialled(Time(0), LINK);
+        let info = Packet::LeaderInfo {
+            epoch: Epoch(2),
+            history,
+            dialect: false,
+            confirms: false,
+        };
+        peer.handle_packet(Time(0), LINK, info);
+        save(&mut peer);
+        peer.handle_packet(Time(0), LINK, Packet::Snap(at(1, 9)));
+        let (zxid, config) = (at(2, 0), "".into());
+        peer.handle_packet(Time(0), LINK, Packet::NewLeader { zxid, config });
+        peer.snapshot_received(Time(0), LINK, at(1, 9));
+        assert_eq!((peer.last(), peer.origin().number), (at(1, 9), kept));
+    }
+}
+
+#[test]
 fn data_of_a_server_that_ran_alone_is_not_taken_back() {
     let mut peer = follower(at(1, 3), at(1, 7), 2, LINK);
     peer.common.voters = Some(Voters::alone(ServerId(1)));
