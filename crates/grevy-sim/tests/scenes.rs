@@ -156,11 +156,13 @@ fn short_reigns_in_turmoil_break_nothing() {
     }
 }
 
-/// With this seed, a voter loses its leader while it takes over the only write, a multi that has failed.
+/// With these seeds, a voter loses its leader while it takes over the only write, which turns out to change nothing.
 #[test]
 fn an_interrupted_join_does_not_pass_for_a_backup_of_another_ensemble() {
-    let outcome = short_reigns(9_830_353, None);
-    assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+    for seed in [9_830_353, 9_840_967, 9_841_206] {
+        let outcome = short_reigns(seed, None);
+        assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+    }
 }
 
 /// With this seed, a follower restarts, and promises itself a later epoch while its leader goes on.
