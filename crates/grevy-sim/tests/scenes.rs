@@ -159,7 +159,7 @@ fn short_reigns_in_turmoil_break_nothing() {
 /// With these seeds, a voter loses its leader while it takes over the only write, which turns out to change nothing.
 #[test]
 fn an_interrupted_join_does_not_pass_for_a_backup_of_another_ensemble() {
-    for seed in [9_830_353, 9_840_967, 9_841_206] {
+    for seed in [9_830_353, 9_840_967, 9_841_206, 9_855_687, 9_858_002] {
         let outcome = short_reigns(seed, None);
         assert!(outcome.violations.is_empty(), "{}", outcome.failure());
     }

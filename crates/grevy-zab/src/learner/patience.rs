@@ -1,6 +1,6 @@
 //! Limits the time for which a Grevy leader that sends only pings may keep a joining server from an election.
 
-use super::{Learner, Phase};
+use super::{Learner, LearnerKind, Phase};
 use crate::common::{Common, RoleEnded};
 use crate::time::Time;
 use alloc::collections::BTreeSet;
@@ -42,7 +42,12 @@ impl Learner {
             // An observer at a follower can try the other servers.
             Phase::Promised => demand.is_needed || self.master.is_some(),
             // Others may get a long snapshot meanwhile, which a single voter's election must not end.
-            Phase::Entered => common.is_voter(common.me) && common.members.is_quorum(is_free),
+            // After many attempts, the transfer gets all the time that it needs, as at the leader.
+            Phase::Entered => {
+                self.kind == LearnerKind::Follower
+                    && common.members.is_quorum(is_free)
+                    && common.agreement() < common.timing.init
+            }
             _ => false,
         };
         let is_kept = waits && common.may_be_grevy(self.master.unwrap_or(self.leader));

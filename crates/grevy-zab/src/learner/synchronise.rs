@@ -163,6 +163,7 @@ impl Learner {
             let end = behind.last().map_or(zxid, |entry| entry.zxid);
             warn_of_replacement(common, end, self.config.as_deref());
             let kept = kept(common, zxid, &behind);
+            let has_no_other_history = common.has_nothing() || common.number == self.history;
             common.history.restart(zxid);
             common.fuzzy_until = match common.leader_confirms {
                 true => zxid,
@@ -180,10 +181,12 @@ impl Learner {
             }
             if common.makes_way {
                 // Until the epoch is entered, the data here belongs to neither of two histories. The installation
-                // saves that. Within one history, the number stays: others would make way for a backup without one.
-                if common.number != self.history {
-                    common.number = 0;
-                }
+                // saves that. A single history has its number at once, or its servers would make way for this one as for a backup.
+                common.number = if has_no_other_history {
+                    self.history
+                } else {
+                    0
+                };
                 // Known commits are given up, too.
                 common.witnessed = Zxid(-1);
             }

@@ -327,8 +327,12 @@ fn a_learner_with_the_history_leaves_a_leader_without_a_quorum_for_one_that_look
 }
 
 #[test]
-fn a_learner_with_the_history_stays_once_too_few_look_or_the_leader_is_established() {
-    let changes: [fn(&mut Peer); 3] = [
+fn a_learner_with_the_history_stays_if_another_election_would_not_help() {
+    let changes: [fn(&mut Peer); 4] = [
+        |peer| {
+            peer.common.overdue = 1;
+            tell(peer, 4, PeerState::Looking, 9);
+        },
         |peer| tell(peer, 4, PeerState::Following, 1),
         |peer| peer.handle_peer(Time(0), ServerId(4), false),
         |peer| peer.handle_packet(Time(0), LINK, Packet::UpToDate),
@@ -337,7 +341,7 @@ fn a_learner_with_the_history_stays_once_too_few_look_or_the_leader_is_establish
         let mut peer = entered_beside_two_that_look();
         change(&mut peer);
         outputs(&mut peer);
-        peer.handle_timeout(Time(7_500_000));
+        peer.handle_timeout(Time(60_000_000));
         assert!(!looks(&outputs(&mut peer)));
     }
 }

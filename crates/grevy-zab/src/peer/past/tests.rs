@@ -136,9 +136,17 @@ fn a_server_that_makes_way_says_that_it_has_nothing() {
 }
 
 #[test]
-fn a_server_that_makes_way_keeps_its_number_only_within_one_history() {
-    for (history, kept) in [(98, 98), (99, 0), (0, 0)] {
-        let mut peer = member(1, at(1, 3), at(1, 7));
+fn a_server_that_makes_way_has_no_number_only_between_two_histories() {
+    for (is_empty, history, kept) in [
+        (false, 98, 98),
+        (false, 99, 0),
+        (false, 0, 0),
+        (true, 99, 99),
+    ] {
+        let mut peer = match is_empty {
+            true => crate::testing::empty_among(3),
+            false => member(1, at(1, 3), at(1, 7)),
+        };
         peer.set_written(Written::Nothing);
         for (from, state) in [(2, PeerState::Leading), (3, PeerState::Following)] {
             peer.handle_notification(Time(0), ServerId(from), &says(state, 2, at(1, 9)));
