@@ -31,6 +31,8 @@ pub(crate) struct ReadOnly {
     looking: Option<Time>,
     /// The time until which clients of the usual mode are held for the next leader.
     held_until: Time,
+    /// Whether the state may lack earlier transactions than it has, until this server has served with a leader.
+    pub has_hole: bool,
     /// Requests other than reads, oldest first.
     asked: VecDeque<(ClientId, SessionId, OpCode)>,
 }
@@ -41,6 +43,7 @@ impl ReadOnly {
             clock: SessionClock::new(tick),
             looking: Some(now),
             held_until: now,
+            has_hole: false,
             asked: VecDeque::new(),
         }
     }
@@ -51,9 +54,16 @@ impl ReadOnly {
 }
 
 impl Node {
+    /// Notes that the start has passed over missing transactions. No server ever had the resulting state,
+    /// so it is not served without a leader.
+    pub fn note_hole(&mut self) {
+        self.read_only.has_hole = true;
+    }
+
     /// When the read-only mode is to begin, if it is.
     pub(crate) fn read_only_due(&self) -> Option<Time> {
-        let is_whole = !self.peer.is_rewriting() && !self.peer.is_fuzzy_at(self.applied);
+        let is_torn = self.read_only.has_hole || self.peer.is_fuzzy_at(self.applied);
+        let is_whole = !self.peer.is_rewriting() && !is_torn;
         let waits = matches!(self.service, Service::Paused | Service::Closed) && is_whole;
         let may = self.config.read_only && self.peer.is_member() && !self.is_stopping();
         let looking = self.read_only.looking.filter(|_| waits && may)?;

@@ -188,6 +188,7 @@ impl Node {
     /// Begins to serve clients.
     pub(crate) fn open_service(&mut self) {
         self.service = Service::Open;
+        self.read_only.has_hole = false;
         self.note_dialect();
         if self.refuses_clients() {
             self.outputs.push_back(Output::Service(Service::Closed));

@@ -134,6 +134,9 @@ impl Server {
             }
         };
         node.count_replayed(recovered.startup.log_entries);
+        if recovered.store.has_skipped() {
+            node.note_hole();
+        }
         left_flags::look(&node_config, &recovered.tree);
         let client_address = ensemble.as_ref().and_then(EnsembleSetup::client_address);
         let client_port = ClientPort::new(config.clients.listen.clone(), client_address);

@@ -92,6 +92,13 @@ fn an_only_voter_may_repeat_the_commit_with_which_its_predecessor_handed_over() 
     assert!(outcome.counts.of("bare quorums") > 0);
 }
 
+/// With this seed, the first log behind a member's snapshot is lost.
+#[test]
+fn a_member_that_has_skipped_a_log_serves_no_reads_without_a_leader() {
+    let outcome = turmoil(9_861_465, None, false);
+    assert!(outcome.violations.is_empty(), "{}", outcome.failure());
+}
+
 #[test]
 fn a_vote_without_history_is_seen_in_turmoil() {
     let bug = Some(Bug::VotesWithoutHistory);

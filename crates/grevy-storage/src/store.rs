@@ -115,6 +115,7 @@ pub struct Store {
     held: Arc<Mutex<Vec<Held>>>,
     /// The snapshot of this server's own that was begun last.
     begun: Arc<Mutex<Option<Begun>>>,
+    has_skipped: bool,
 }
 
 /// A snapshot that may still be under way.
@@ -156,7 +157,7 @@ impl Store {
             held.push(Held::take(&*disk, logs)?);
         }
         let urgent_purges = Arc::default();
-        let store = Self {
+        let mut store = Self {
             disk,
             dirs,
             options,
@@ -167,8 +168,11 @@ impl Store {
             urgent_purges,
             held: Arc::new(Mutex::new(held)),
             begun: Arc::default(),
+            has_skipped: false,
         };
         let (log, epochs, mut recovered) = store.recover(visitor)?;
+        let skips = |note: &Note| matches!(note, Note::Skipped { .. });
+        store.has_skipped = recovered.notes.iter().any(skips);
         if let recovery::Start::History {
             snapshot: Some((path, _, info)),
             ..
@@ -183,6 +187,11 @@ impl Store {
             epochs,
             recovered,
         })
+    }
+
+    /// Whether the start has passed over a missing log between the snapshot and later logs.
+    pub fn has_skipped(&self) -> bool {
+        self.has_skipped
     }
 
     /// Returns notes on safeguards that the file systems lack.

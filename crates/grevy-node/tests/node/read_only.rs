@@ -154,6 +154,22 @@ fn no_read_is_served_from_a_java_snapshot_without_the_transactions_behind_it() {
 }
 
 #[test]
+fn a_state_with_a_hole_is_not_served_before_the_server_has_had_a_leader() {
+    let mut cluster = left_alone();
+    cluster.kill(0);
+    cluster.start(0);
+    cluster.call(0, |node, _, _, _| node.note_hole());
+    cluster.run_for(SECONDS);
+    assert_eq!(cluster.status(0), Some(Status::Joining));
+    [1, 2].into_iter().for_each(|at| cluster.start(at));
+    cluster.all_serve(SECONDS);
+    [1, 2].into_iter().for_each(|at| cluster.kill(at));
+    cluster.run_until("read-only", SECONDS, |c| {
+        c.status(0) == Some(Status::ReadOnly)
+    });
+}
+
+#[test]
 fn no_read_is_served_before_the_snapshot_of_a_lost_leader_is_installed() {
     let mut cluster = left_while_installing(false);
     assert_eq!(cluster.status(0), Some(Status::Joining));

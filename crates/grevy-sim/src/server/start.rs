@@ -357,6 +357,9 @@ impl Server {
             }
             _ => Node::standalone(config, &tree, now),
         };
+        if opened.store.has_skipped() {
+            node.note_hole();
+        }
         if ctx.options.draft_time > 0 {
             node.hold_for_drafts(0);
         }
