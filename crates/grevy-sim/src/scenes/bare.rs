@@ -3,6 +3,7 @@
 
 use super::removal::leader;
 use super::{options, restart};
+use crate::election;
 use crate::options::Options;
 use crate::run::{Outcome, play};
 use crate::server::Server;
@@ -153,5 +154,13 @@ pub(super) fn await_service(world: &mut World, away: &[usize], bound: Duration) 
         let parts: Vec<_> = peers.iter().map(|peer| peer.part()).collect();
         let what = format!("without {away:?}, the others are {parts:?} after {bound:?}");
         world.ctx.history.violate("L1", what);
+    }
+}
+
+/// Connects servers that were `away` with all others. Real servers keep dialling each other's election ports.
+pub(super) fn dial_again(world: &mut World, away: &[usize]) {
+    for &from in away {
+        let others = (0..world.servers.len()).filter(|to| *to != from);
+        others.for_each(|to| election::dial(&mut world.ctx, from, to));
     }
 }

@@ -1,9 +1,8 @@
 //! Faults of all kinds hit single steps of elections, and a minority then stays away. `initLimit` is an hour, so any
 //! wait for that limit shows.
 
-use super::bare::{await_service, with_init_limit};
+use super::bare::{await_service, dial_again, with_init_limit};
 use super::{kill, restart, step_until};
-use crate::election;
 use crate::partition::{self, Block};
 use crate::run::{Outcome, play};
 use crate::server::{Server, Threads};
@@ -76,11 +75,7 @@ pub fn interrupted_elections(seed: u64, outage: Outage) -> Outcome {
         let over = world.ctx.schedule.now() + BOUND + BOUND / 8;
         await_service(world, &away, BOUND);
         world.heal();
-        // Real servers keep dialling each other's election ports.
-        for from in away {
-            let others = (0..world.servers.len()).filter(|to| *to != from);
-            others.for_each(|to| election::dial(&mut world.ctx, from, to));
-        }
+        dial_again(world, &away);
         if matches!(outage, Outage::Frozen | Outage::DiskHangs) {
             world.run_for(over - world.ctx.schedule.now());
         }

@@ -1,7 +1,7 @@
 //! Many leaders follow each other, each with another bare quorum, and most fail before their first commit. The logs then end in
 //! different epochs, and have transactions that their servers have not applied. The last bare quorum must serve.
 
-use super::bare::{await_service, with_init_limit};
+use super::bare::{await_service, dial_again, with_init_limit};
 use super::turmoil::may_do_without;
 use super::{kill, restart, shuffled, step_until, stop};
 use crate::checkers::liveness;
@@ -84,7 +84,8 @@ pub fn short_reigns(seed: u64, bug: Option<Bug>) -> Outcome {
         let away = change_quorum(world);
         await_service(world, &away, BOUND);
         world.heal();
-        away.into_iter().for_each(|at| restart(world, at));
+        away.iter().for_each(|at| restart(world, *at));
+        dial_again(world, &away);
         liveness::await_recovery(world, BOUND);
         world.finish();
     })
