@@ -31,7 +31,7 @@ pub(crate) struct ReadOnly {
     looking: Option<Time>,
     /// The time until which clients of the usual mode are held for the next leader.
     held_until: Time,
-    /// Whether the state may lack earlier transactions than it has, until this server has served with a leader.
+    /// Whether the start has passed over missing transactions, and this server has not served with a leader since.
     pub has_hole: bool,
     /// Requests other than reads, oldest first.
     asked: VecDeque<(ClientId, SessionId, OpCode)>,

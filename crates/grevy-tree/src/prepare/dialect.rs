@@ -199,7 +199,7 @@ impl Preparer<'_> {
             // If the znode is to be deleted, its children are to be deleted as well.
             if let Some(znode) = self.pending.look_with(self.at(&path), || applied) {
                 self.permit(&znode, perms::DELETE)?;
-                // The same holds if the znode is to be deleted and created again.
+                // A znode that is to be deleted and created again loses its applied children, too.
                 let parent = applied.filter(|it| {
                     znode.child_count() > 0 && it.persisted().czxid == znode.stat().czxid
                 });
