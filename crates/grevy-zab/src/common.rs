@@ -295,9 +295,9 @@ impl Common {
     }
 
     /// Gives the history a number if it begins with this leader. Older data keeps its number,
-    /// because two leaders might give it different ones.
+    /// because two leaders might give it different ones. An interrupted join may have left another history's number.
     pub fn number_history(&mut self) {
-        if self.number == 0 && self.has_nothing() {
+        if self.has_nothing() {
             self.number = self.run;
         }
     }

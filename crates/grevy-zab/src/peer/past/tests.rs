@@ -169,6 +169,15 @@ fn a_server_that_makes_way_has_no_number_only_between_two_histories() {
     }
 }
 
+/// The server has crashed after it had saved its leader's number, and before it had installed the snapshot.
+#[test]
+fn a_new_history_does_not_get_the_number_of_an_interrupted_join() {
+    let mut peer = crate::testing::empty_among(3);
+    (peer.common.number, peer.common.run) = (98, 7);
+    peer.common.number_history();
+    assert_eq!(peer.origin().number, 7);
+}
+
 #[test]
 fn data_of_a_server_that_ran_alone_is_not_taken_back() {
     let mut peer = follower(at(1, 3), at(1, 7), 2, LINK);
