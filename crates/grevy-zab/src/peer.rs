@@ -147,7 +147,7 @@ pub struct Peer {
     part: Part,
     /// Failed attempts to join a leader, since it served last.
     failed_joins: u32,
-    /// Those of these attempts that reached a server which did not answer as a leader.
+    /// The attempts among these whose server did not answer as a leader, or is cut off from this one.
     unanswered_joins: u32,
     /// When this server found its leader.
     found_at: Time,
@@ -415,7 +415,10 @@ impl Peer {
         // An observer that has further followers to try goes on to the next one.
         if !learner.serves() && (self.masters.is_empty() || self.common.is_voter(self.common.me)) {
             self.failed_joins += 1;
-            self.unanswered_joins += u32::from(learner.is_unanswered());
+            // A vote that others have passed on may name a server that is cut off from this one.
+            let is_cut_off = learner.waits_for(learner.leader)
+                && self.common.connected.get(&learner.leader) == Some(&false);
+            self.unanswered_joins += u32::from(learner.is_unanswered() || is_cut_off);
             delay = pause_after(self.failed_joins);
         }
         // The random delay keeps observers from coming all together.
