@@ -115,6 +115,7 @@ pub struct Store {
     held: Arc<Mutex<Vec<Held>>>,
     /// The snapshot of this server's own that was begun last.
     begun: Arc<Mutex<Option<Begun>>>,
+    /// See [`Store::has_skipped`].
     has_skipped: bool,
 }
 

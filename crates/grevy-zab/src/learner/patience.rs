@@ -36,7 +36,7 @@ impl Learner {
 
     /// Starts or ends the time for which the leader may keep this server waiting.
     pub fn note_wait(&mut self, common: &Common, now: Time) {
-        let demand = &mut self.demand;
+        let demand = &self.demand;
         let is_free = |server| server == common.me || demand.looking.contains(&server);
         let waits = match self.phase {
             // An observer at a follower can try the other servers.
@@ -50,8 +50,8 @@ impl Learner {
             }
             _ => false,
         };
-        let is_kept = waits && common.may_be_grevy(self.master.unwrap_or(self.leader));
-        demand.kept_since = is_kept.then(|| demand.kept_since.unwrap_or(now));
+        let is_kept = waits && common.may_be_grevy(self.dials());
+        self.demand.kept_since = is_kept.then(|| demand.kept_since.unwrap_or(now));
     }
 
     /// When this server leaves a leader that sends only pings.
