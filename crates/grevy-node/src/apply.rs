@@ -124,7 +124,12 @@ impl Node {
             Some(Queued::Sync { number, .. } | Queued::Ended { number, .. }) => {
                 *number <= self.peer.syncs_released()
             }
-            Some(Queued::Refused { .. } | Queued::LocalClose { .. } | Queued::Lost { .. }) => true,
+            Some(
+                Queued::Resumed { .. }
+                | Queued::Refused { .. }
+                | Queued::LocalClose { .. }
+                | Queued::Lost { .. },
+            ) => true,
             None => false,
         }
     }
@@ -287,6 +292,7 @@ impl Node {
                 Queued::Ended {
                     client, session, ..
                 } => drop(clients.with(client, |c| c.session_refused(session))),
+                Queued::Resumed { client, session } => self.go_on_here(clients, session, client),
                 Queued::Refused { client, code } => {
                     let view = self.view(now, access.tree(), watches);
                     clients.with(client, |c| c.complete(code, |_| {}, view));

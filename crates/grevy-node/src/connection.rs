@@ -152,6 +152,8 @@ pub struct Connection {
     looking_back: Option<Box<LookingBack>>,
     /// Whether the next frame has to wait until all requests before it are answered.
     is_patient: bool,
+    /// See [`Connection::awaits_earlier_writes`].
+    awaits_earlier: bool,
     /// See [`Connection::defer_long_answers`].
     defers: bool,
     /// See [`Connection::widen_window`].
@@ -201,6 +203,7 @@ impl Connection {
             unanswered: Unanswered::default(),
             looking_back: None,
             is_patient: false,
+            awaits_earlier: false,
             defers: false,
             extra_window: 0,
             widest_window: 0,

@@ -199,10 +199,10 @@ impl Node {
             .local
             .clock
             .attach(ask.session, ask.client, ask.timeout, now.time);
-        clients.with(ask.client, |c| match attached {
-            Some(_) => drop(c.session_opened(ask.session, now.time)),
-            None => c.session_refused(ask.session),
-        });
+        match attached {
+            Some(_) => self.resume_here(now, clients, ask),
+            None => drop(clients.with(ask.client, |c| c.session_refused(ask.session))),
+        }
     }
 
     /// Forgets the clients that wait for a leader.

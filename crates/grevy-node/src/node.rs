@@ -106,6 +106,11 @@ pub(crate) enum Queued {
         session: SessionId,
         number: u64,
     },
+    /// A client of this leader has resumed its session, and goes on after the session's earlier writes.
+    Resumed {
+        client: ClientId,
+        session: SessionId,
+    },
     Refused {
         client: ClientId,
         code: ErrorCode,

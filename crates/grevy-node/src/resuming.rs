@@ -15,6 +15,9 @@ use grevy_proto::SessionId;
 use grevy_proto::quorum::{Packet, STRAGGLER};
 use grevy_zab::LinkId;
 
+/// Longest queue in which a leader searches for the writes of a session that is resumed. Behind a longer one, the connection always waits.
+const SEARCHED: usize = 1024;
+
 /// A client that resumes a session at a learner.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Resuming {
@@ -53,12 +56,42 @@ impl Node {
                 .attach(ask.session, ask.client, ask.timeout, now.time)
                 .is_some();
             match attached {
-                true => drop(clients.with(ask.client, |c| c.session_opened(ask.session, now.time))),
+                true => self.resume_here(now, clients, ask),
                 false => self.refuse_when_confirmed(clients, ask),
             }
             return;
         }
         self.resume_later(now.time, ask, false);
+    }
+
+    /// Tells a client of this leader that its session goes on. The connection first waits for the session's earlier writes.
+    /// A client that looks whether its unanswered create took effect would otherwise create a second znode (P1).
+    pub(crate) fn resume_here(&mut self, now: Now, clients: &impl Clients, ask: Connect) {
+        let (client, session) = (ask.client, ask.session);
+        let is_earlier =
+            |it: &Queued| matches!(it, Queued::Txn { header, .. } if header.session == session);
+        let waits = self.queue.len() > SEARCHED || self.queue.iter().any(is_earlier);
+        clients.with(client, |c| {
+            c.await_earlier_writes(waits);
+            c.session_opened(session, now.time);
+        });
+        if waits {
+            self.queue.push_back(Queued::Resumed { client, session });
+        }
+    }
+
+    /// Lets a connection go on whose session's earlier writes are applied.
+    pub(crate) fn go_on_here(
+        &mut self,
+        clients: &impl Clients,
+        session: SessionId,
+        client: ClientId,
+    ) {
+        clients.with(client, |c| c.await_earlier_writes(false));
+        // These writes may have come through another server, but do not show that the session has moved there.
+        if self.clock.client(session) == Some(client) {
+            self.clock.asked(session, true);
+        }
     }
 
     /// Refuses a session that this leader does not have, or is ending.

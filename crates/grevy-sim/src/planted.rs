@@ -126,6 +126,8 @@ pub enum Bug {
     ForgetsDoubtfulLogs,
     /// Takes a server for gone that says nothing in an election, although it may still hold clients.
     OverlooksStragglers,
+    /// Answers the reads of a resumed session before the writes of its earlier connections are applied.
+    ReadsBeforeOldWrites,
 }
 
 impl Bug {
@@ -190,6 +192,7 @@ impl Bug {
         Self::TrustsWrongLeader,
         Self::ForgetsDoubtfulLogs,
         Self::OverlooksStragglers,
+        Self::ReadsBeforeOldWrites,
     ];
 
     /// Returns the name for the command line.

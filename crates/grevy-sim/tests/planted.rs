@@ -76,6 +76,7 @@ const ENSEMBLES: &[(Bug, &[&str])] = &[
         Bug::AnswersSyncsEarly,
         &["P1", "P6", "P7", "P9", "P10", "P12", "P21"],
     ),
+    (Bug::ReadsBeforeOldWrites, &["P1"]),
     (Bug::ForgetsUpgrade, &["P19"]),
     (Bug::RelaysEarly, &["P28"]),
     (Bug::ServesAnybodyReadOnly, &["L4"]),
@@ -264,7 +265,7 @@ fn every_bug_of_an_ensemble_is_found() {
         let draw = match bug {
             Bug::ForgetsTruncation => taking_back,
             Bug::StealsSessions => wandering,
-            Bug::AnswersSyncsEarly => restless,
+            Bug::AnswersSyncsEarly | Bug::ReadsBeforeOldWrites => restless,
             Bug::ForgetsUpgrade => upgrading,
             Bug::RelaysEarly => relaying,
             Bug::ServesAnybodyReadOnly | Bug::AcksReadOnly => leaderless,

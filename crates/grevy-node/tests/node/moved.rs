@@ -2,6 +2,7 @@
 
 use crate::cluster;
 use crate::cluster::Cluster;
+use crate::turns::{open, started};
 use grevy_node::{ClientId, Clients as _, CloseReason};
 use grevy_proto::{ErrorCode, OpCode, SessionId, Xid};
 use std::time::Duration;
@@ -366,4 +367,62 @@ fn one_proposal_is_the_outcome_of_only_one_of_two_equal_requests() {
     cluster.isolate(at, false);
     cluster.run_within("its return", SECONDS, |c| c.serves(at));
     assert_eq!(cluster.closing(at, client), Some(CloseReason::RequestLost));
+}
+
+/// Resumes a session at the leader, while a create of that session waits for the followers' disks. The create came in
+/// at the voter with the number `first`, and 0 is the leader. Returns the leader and the new connection.
+fn resume_behind_own_write(first: usize, is_local: bool) -> (Cluster, usize, ClientId) {
+    let (mut cluster, voters) = started(|it| it.configure(|it| it.local_sessions = is_local));
+    let (leader, first) = (voters[0], voters[first]);
+    let left = open(&mut cluster, first);
+    let session = opened(&mut cluster, first, left);
+    cluster.stuck.extend(&voters[1..]);
+    cluster.create(first, left, "/earlier");
+    cluster.finish_all();
+    cluster.disconnect(first, left);
+    let client = cluster.resume(leader, session);
+    assert_eq!(cluster.session(leader, client), Some(session));
+    (cluster, leader, client)
+}
+
+/// A client looks whether its unanswered create took effect, and would otherwise create a second znode for its lock.
+#[test]
+fn a_session_resumed_at_the_leader_waits_for_its_earlier_writes() {
+    for (first, is_local) in [(0, false), (1, false), (0, true)] {
+        let (mut cluster, leader, client) = resume_behind_own_write(first, is_local);
+        cluster.finish_all();
+        assert!(!cluster.is_receptive(leader, client), "{first} {is_local}");
+        cluster.stuck.clear();
+        cluster.finish_all();
+        assert!(cluster.exists(leader, "/earlier"));
+        assert!(cluster.is_receptive(leader, client), "{first} {is_local}");
+    }
+}
+
+#[test]
+fn a_session_resumed_at_the_leader_does_not_wait_for_writes_of_others() {
+    let (mut cluster, [leader, one, other]) = started(|_| {});
+    let (writer, left) = (open(&mut cluster, leader), open(&mut cluster, one));
+    let session = opened(&mut cluster, one, left);
+    cluster.stuck.extend([one, other]);
+    cluster.create(leader, writer, "/waits");
+    let client = cluster.resume(leader, session);
+    assert!(cluster.is_receptive(leader, client));
+}
+
+#[test]
+fn a_session_resumed_behind_its_write_keeps_its_connection_through_an_election() {
+    let (mut cluster, leader, client) = resume_behind_own_write(1, false);
+    cluster.stuck.clear();
+    cluster.finish_all();
+    let epoch = cluster.last_zxid(leader).epoch();
+    let followers = [1, 2].map(|next| (leader + next) % 3);
+    followers.iter().for_each(|at| cluster.kill(*at));
+    cluster.run_until("no leader", SECONDS, |c| c.leader().is_none());
+    followers.iter().for_each(|at| cluster.start(*at));
+    cluster.all_serve(SECONDS);
+    assert_eq!(cluster.closing(leader, client), None);
+    let xid = cluster.create(leader, client, "/later");
+    assert_eq!(answer(&mut cluster, leader, client, xid), ErrorCode::Ok);
+    assert!(cluster.last_zxid(leader).epoch() > epoch);
 }

@@ -373,7 +373,7 @@ impl<'a> ClientAccess<'a> {
         let output_before = wire.conn.buffer().len();
         let expected_before = wire.conn.bytes_expected();
         let awaited = wire.conn.awaited_write();
-        let was_unconfirmed = wire.conn.awaits_confirmation();
+        let had_waited = waits_without_output(&wire.conn);
         let had_reads = wire.conn.has_waiting_reads();
         wire.conn.lend_notebook(self.load.lend());
         let result = f(&mut wire.conn);
@@ -408,7 +408,7 @@ impl<'a> ClientAccess<'a> {
             client.enforce_share(&mut wire);
         }
         let is_parked = wire.is_parked_behind_events();
-        let may_go_on = was_unconfirmed && !wire.conn.awaits_confirmation()
+        let may_go_on = had_waited && !waits_without_output(&wire.conn)
             || !had_reads && wire.conn.has_waiting_reads();
         drop(wire);
         // A connection that is busy sending must also learn that it has to end: its client may
@@ -428,6 +428,11 @@ impl<'a> ClientAccess<'a> {
         }
         result
     }
+}
+
+/// Whether the connection's next frame waits for something whose end adds no output.
+fn waits_without_output(conn: &Connection) -> bool {
+    conn.awaits_confirmation() || conn.awaits_earlier_writes()
 }
 
 impl Clients for ClientAccess<'_> {

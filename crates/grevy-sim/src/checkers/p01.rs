@@ -1,8 +1,9 @@
 //! P1: the writes of a session take effect in the order sent. If the outcome of several writes is
-//! unknown, those that took effect are the first ones. No read shows a later write of its connection.
+//! unknown, those that took effect are the first ones. No read shows a later write of its connection, or lacks a write of an earlier one.
 
 use super::{Case, is_empty, local, screened};
-use crate::history::Frame;
+use crate::history::{Conversation, Frame};
+use grevy_node::Time;
 use std::collections::BTreeMap;
 
 /// Checks the order of each session's writes.
@@ -68,6 +69,7 @@ pub fn check(case: &mut Case<'_>) {
         case.counts.check("P1");
     }
     found.extend(reads_that_saw_later_writes(case));
+    found.extend(reads_that_missed_earlier_writes(case));
     found.into_iter().for_each(|what| case.violate("P1", what));
 }
 
@@ -105,4 +107,63 @@ fn reads_that_saw_later_writes(case: &Case<'_>) -> Vec<String> {
         }
     }
     found
+}
+
+/// Returns the first reads of connections whose state lacks a write that the session sent on an earlier connection.
+/// A later leader may not know of the move, so only writes up to the epoch of that move count (P20).
+fn reads_that_missed_earlier_writes(case: &Case<'_>) -> Vec<String> {
+    let moves = case.history.attached.iter();
+    let epochs: BTreeMap<_, _> = moves.map(|it| (it.link, it.epoch)).collect();
+    // The writes of each session that took effect, with the times at which they were sent.
+    let mut writes: BTreeMap<i64, Vec<(Time, i64)>> = BTreeMap::new();
+    let mut found = Vec::new();
+    for conversation in &case.history.connections {
+        let Some(session) = conversation.session() else {
+            continue;
+        };
+        let earlier = writes.entry(session).or_default();
+        if let Some((read, state)) = first_read(conversation)
+            && let Some(&epoch) = epochs.get(&conversation.link)
+            && !conversation.is_read_only()
+        {
+            let is_due = |at: Time, zxid: i64| at < conversation.opened && zxid >> 32 <= epoch;
+            let missed = earlier
+                .iter()
+                .find(|&&(at, zxid)| is_due(at, zxid) && zxid > state);
+            found.extend(missed.map(|(_, zxid)| {
+                format!(
+                    "session {session:x}: request {read} read {state:x}, which lacks the write {zxid:x} of an earlier connection"
+                )
+            }));
+        }
+        for sent in conversation
+            .sent
+            .iter()
+            .filter(|it| it.operation.is_write())
+        {
+            let entry = case
+                .txns
+                .get(&(session, sent.xid))
+                .map(|at| &case.entries[*at]);
+            earlier.extend(
+                entry
+                    .filter(|it| !is_empty(it))
+                    .map(|it| (sent.at, it.zxid)),
+            );
+        }
+    }
+    found
+}
+
+/// Returns the number of the connection's first read, and the zxid of the answer.
+fn first_read(conversation: &Conversation) -> Option<(i32, i64)> {
+    let mut sent = conversation.sent.iter();
+    let read = sent.find(|it| it.operation.code().shows_znodes())?.xid;
+    conversation
+        .received
+        .iter()
+        .find_map(|(_, frame)| match frame {
+            Frame::Reply { xid, zxid, .. } if *xid == read => Some((read, *zxid)),
+            _ => None,
+        })
 }
