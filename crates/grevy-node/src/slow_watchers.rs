@@ -41,7 +41,15 @@ const REMINDER: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Flood {
     pub bytes: usize,
-    /// One of these watchers.
+    /// The watcher that is furthest behind.
+    pub slowest: Behind,
+}
+
+/// A watcher that lags. The greatest one is furthest behind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Behind {
+    /// Bytes of the events that wait for the watcher.
+    pub waiting: usize,
     pub watcher: ClientId,
 }
 

@@ -18,6 +18,17 @@ pub(crate) enum Lag {
     Unknown,
 }
 
+impl Lag {
+    /// Notes that the waiting events have grown from `before` to `after` bytes.
+    fn update(&mut self, before: usize, after: usize) {
+        if after < STEP {
+            *self = Self::No;
+        } else if after / STEP > before / STEP {
+            *self = Self::Unknown;
+        }
+    }
+}
+
 /// Watch events as whole frames.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Frames<'a> {
@@ -49,11 +60,7 @@ impl Connection {
             return self.cut_off(before);
         }
         let after = before + frames.bytes.len();
-        if after < STEP {
-            self.lag = Lag::No;
-        } else if after / STEP > before / STEP {
-            self.lag = Lag::Unknown;
-        }
+        self.lag.update(before, after);
         self.events = after;
         self.answers.add_events(frames.bytes.len());
         self.output.add_events(frames);
@@ -80,6 +87,7 @@ impl Connection {
             return true;
         }
         held.add_events(frames);
+        self.lag.update(waiting, held.len());
         self.stats.count_events(frames.count, frames.bytes.len());
         true
     }
@@ -88,6 +96,17 @@ impl Connection {
     pub(super) fn held_memory(&self) -> usize {
         let asking = self.looking_back.as_ref().map_or(0, |it| it.memory());
         asking + self.restoring.as_ref().map_or(0, |it| it.held.memory())
+    }
+
+    /// Bytes of the events that are kept back.
+    pub fn held_events(&self) -> usize {
+        let asking = self.looking_back.as_ref().map_or(0, |it| it.held.len());
+        asking + self.restoring.as_ref().map_or(0, |it| it.held.len())
+    }
+
+    /// Bytes of the events that waited when the last one came, and of those that are kept back.
+    pub(crate) fn waiting_events(&self) -> usize {
+        self.events + self.held_events()
     }
 
     pub(crate) fn lag(&self) -> Lag {

@@ -225,10 +225,11 @@ impl Waiting {
                 let len = self.events.runs[index].frames.len();
                 let bytes = cut(end).unwrap_or(len) - cut(start).unwrap_or(0);
                 if bytes > 0 {
-                    let before = flood.map_or(0, |flood| flood.bytes);
+                    let (bytes, slowest) =
+                        (bytes * lagging.count.min(MOST_WATCHERS), lagging.slowest);
                     flood = Some(Flood {
-                        bytes: before + bytes * lagging.count.min(MOST_WATCHERS),
-                        watcher: lagging.watcher,
+                        bytes: flood.map_or(bytes, |flood| flood.bytes + bytes),
+                        slowest: flood.map_or(slowest, |flood| flood.slowest.max(slowest)),
                     });
                 }
             }
@@ -301,6 +302,7 @@ impl<A: Exclusive, C: Clients> Exclusive for Guard<'_, A, C> {
 mod tests {
     use super::*;
     use crate::events::Run;
+    use crate::slow_watchers::Behind;
     use alloc::vec;
     use grevy_proto::Zxid;
 
@@ -309,7 +311,7 @@ mod tests {
         let mut events = Events::default();
         for watcher in watchers {
             events.push(Run {
-                watchers: vec![WatcherId(*watcher)],
+                watchers: [WatcherId(*watcher)].into(),
                 acl: None,
                 frames: vec![0; 10],
                 count: 1,
@@ -329,8 +331,9 @@ mod tests {
         for (writer, watchers) in (0..).zip(writes) {
             collector.add(events_for(watchers), Some(SessionId(writer)));
         }
-        let watcher = ClientId(7);
-        let lagging = [(0, 1), (2, 99)].map(|(run, count)| (run, Lagging { count, watcher }));
+        let (waiting, watcher) = (0, ClientId(7));
+        let slowest = Behind { waiting, watcher };
+        let lagging = [(0, 1), (2, 99)].map(|(run, count)| (run, Lagging { count, slowest }));
         let (lagging, waiting) = (lagging.into(), collector.waiting.take());
         let floods = waiting.floods(&lagging);
         let bytes: Vec<_> = floods.map(|(id, flood)| (id.0, flood.bytes)).collect();

@@ -6,6 +6,7 @@ use super::{BURST, Mark, Reader, Run};
 use crate::clients::Clients;
 use crate::config::NodeConfig;
 use crate::connection::{ClientId, Connection, Lag};
+use crate::slow_watchers::Behind;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -22,8 +23,8 @@ const ROUND: usize = if cfg!(debug_assertions) { 4 } else { 1 << 16 };
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Lagging {
     pub count: usize,
-    /// One of these watchers.
-    pub watcher: ClientId,
+    /// The watcher that is furthest behind.
+    pub slowest: Behind,
 }
 
 /// The delivery of some runs.
@@ -37,6 +38,8 @@ pub(super) struct Delivery<'a, C> {
     work: usize,
     /// Connections that got events since then.
     connections: usize,
+    /// The runs of the last burst that its watcher may not read, in ascending order.
+    hidden: Vec<usize>,
     lagging: BTreeMap<usize, Lagging>,
 }
 
@@ -64,6 +67,7 @@ impl<'a, C: Clients> Delivery<'a, C> {
             clients,
             work: 0,
             connections: 0,
+            hidden: Vec::new(),
             lagging: BTreeMap::new(),
         }
     }
@@ -99,8 +103,9 @@ impl<'a, C: Clients> Delivery<'a, C> {
     /// Does the next steps of one watcher, and notes whether it lags. Returns the number of steps that are done.
     fn send_burst(&mut self, steps: &[Step], from: Mark) -> usize {
         let (client, clients) = (ClientId(steps[0].watcher.0), self.clients);
-        let send = |to: &mut Connection| (self.fill(steps, from, to), to.lag());
-        let Some(((done, burst), lag)) = clients.with(client, send) else {
+        let send =
+            |to: &mut Connection| (self.fill(steps, from, to), to.lag(), to.waiting_events());
+        let Some(((done, burst), lag, waiting)) = clients.with(client, send) else {
             return steps.len();
         };
         if burst >= BURST {
@@ -108,16 +113,21 @@ impl<'a, C: Clients> Delivery<'a, C> {
             self.work += HURRY;
         }
         if lags(client, lag, clients) {
-            for step in &steps[..done] {
-                let before = self.lagging.get(&step.run).map_or(0, |it| it.count);
-                let lagging = Lagging {
-                    count: before + 1,
-                    watcher: client,
-                };
-                self.lagging.insert(step.run, lagging);
-            }
+            let watcher = client;
+            self.note_lag(&steps[..done], Behind { waiting, watcher });
         }
         done
+    }
+
+    /// Counts a watcher that lags for the runs that its last burst has brought.
+    fn note_lag(&mut self, burst: &[Step], slowest: Behind) {
+        let runs = burst.iter().map(|step| step.run);
+        for run in runs.filter(|run| self.hidden.binary_search(run).is_err()) {
+            let none = Lagging { count: 0, slowest };
+            let lagging = self.lagging.entry(run).or_insert(none);
+            lagging.count += 1;
+            lagging.slowest = lagging.slowest.max(slowest);
+        }
     }
 
     /// Gives a connection runs until they are a burst or the slice is full. Returns their number, and the bytes that
@@ -125,10 +135,14 @@ impl<'a, C: Clients> Delivery<'a, C> {
     fn fill(&mut self, steps: &[Step], from: Mark, to: &mut Connection) -> (usize, usize) {
         let (mut done, mut burst) = (0, 0);
         let mut reader = Reader::new(self.config);
+        self.hidden.clear();
         for step in steps {
             let run = &self.runs[step.run];
             let shared = self.shared.get(step.run).and_then(Option::as_ref);
-            burst += run.send((step.run, from), shared, &mut reader, to);
+            match run.send((step.run, from), shared, &mut reader, to) {
+                Some(bytes) => burst += bytes,
+                None => self.hidden.push(step.run),
+            }
             self.work += run.work(shared.is_some()) + reader.take_work();
             done += 1;
             if burst >= BURST || self.is_slice_full() {

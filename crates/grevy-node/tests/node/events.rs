@@ -41,6 +41,44 @@ fn events_of_writes_that_are_applied_together_are_stored_once() {
 }
 
 #[test]
+fn events_of_a_crowd_are_stored_once_although_each_znode_has_further_watchers() {
+    let mut world = World::new();
+    let [owner, lister, reader] = [(); 3].map(|()| world.connect().0);
+    let paths: Vec<_> = (100..400).map(|number| format!("/{number}")).collect();
+    for path in &paths {
+        world.create(owner, path, 1);
+        world.sync();
+    }
+    for path in paths.iter().step_by(2) {
+        world.read(reader, OpCode::GetData, path, true);
+    }
+    let watchers = crowd(&mut world);
+    for client in [lister, watchers[0]] {
+        let path = "/".into();
+        world.send(client, OpCode::AddWatch, &WatchOf { path, kind: 0 });
+    }
+    for client in [lister, reader, watchers[0]] {
+        world.take_output(client);
+    }
+    world.send(owner, OpCode::CloseSession, &());
+    world.sync();
+
+    let zxid = world.tree.last_zxid();
+    let deleted = |path: &String| format!("event 2 {path} @{zxid}");
+    let listed = format!("event 4 / @{zxid}");
+    let all: Vec<_> = paths.iter().map(deleted).collect();
+    for watcher in &watchers[1..] {
+        assert!(world.shared_output(*watcher) > 30 * paths.len());
+        assert_eq!(world.received(*watcher), all);
+    }
+    let both = all.iter().flat_map(|it| [it.clone(), listed.clone()]);
+    assert_eq!(world.received(watchers[0]), both.collect::<Vec<_>>());
+    assert_eq!(world.received(lister), vec![listed; paths.len()]);
+    let every_second: Vec<_> = all.into_iter().step_by(2).collect();
+    assert_eq!(world.received(reader), every_second);
+}
+
+#[test]
 fn watchers_that_write_get_each_reply_behind_the_events_so_far() {
     let mut world = World::new();
     let watchers = crowd(&mut world);

@@ -8,10 +8,18 @@ use grevy_proto::request::{Auth, Create, SetWatches, SetWatches2};
 use grevy_proto::{Acl, Decode, Encode, Id, OpCode, Zxid};
 
 /// A setWatches2 for one recursive watch, with or without the question.
-struct Returning {
+pub struct Returning {
     since: Zxid,
     path: &'static str,
     asks: bool,
+}
+
+impl Returning {
+    /// Asks what a watch on the root has missed.
+    pub fn asking(since: Zxid) -> Self {
+        let (path, asks) = ("/", true);
+        Self { since, path, asks }
+    }
 }
 
 impl Encode for Returning {

@@ -2,11 +2,13 @@
 
 use crate::cluster::{Cluster, create_record};
 use crate::cut_off;
+use crate::looking_back::Returning;
 use crate::turns::{OBSERVER, open, started};
 use grevy_node::ClientId;
+use grevy_proto::acl::perms;
 use grevy_proto::event::{EventType, encode_notification};
-use grevy_proto::request::{SetData, WatchOf};
-use grevy_proto::{Encode as _, OpCode, Zxid};
+use grevy_proto::request::{SetAcl, SetData, WatchOf};
+use grevy_proto::{Acl, Encode as _, OpCode, Zxid};
 use std::time::Duration;
 
 /// Length of the watched path. Each event for a lagging watcher costs its writer 20 ms.
@@ -40,7 +42,7 @@ impl Scene {
         let path = path().into();
         let watch = WatchOf { path, kind: 0 }.to_bytes();
         cluster.request(at, watcher, OpCode::AddWatch, &watch);
-        cluster.set_lagging(at, Some(watcher));
+        cluster.set_lagging(at, &[watcher]);
         let watcher = (at, watcher);
         Self {
             cluster,
@@ -81,8 +83,18 @@ impl Scene {
         is_receptive
     }
 
+    /// Adds a second watcher of the znode. Both watchers lag.
+    fn add_watcher(&mut self) -> ClientId {
+        let (at, first) = self.watcher;
+        let (second, path) = (open(&mut self.cluster, at), path().into());
+        let watch = WatchOf { path, kind: 0 }.to_bytes();
+        self.cluster.request(at, second, OpCode::AddWatch, &watch);
+        self.cluster.set_lagging(at, &[first, second]);
+        second
+    }
+
     fn catch_up(&mut self) {
-        (0..self.cluster.len()).for_each(|at| self.cluster.set_lagging(at, None));
+        (0..self.cluster.len()).for_each(|at| self.cluster.set_lagging(at, &[]));
     }
 }
 
@@ -137,6 +149,51 @@ fn a_writer_at_any_server_waits_until_its_watcher_has_caught_up() {
         let writes = [50, 0, 0].map(|millis| scene.write_after(millis));
         assert_eq!(writes, [true; 3], "{watcher} and {writer}");
     }
+}
+
+#[test]
+fn a_writer_waits_for_the_slowest_watcher_when_a_quicker_one_has_caught_up() {
+    let mut scene = Scene::new(0, 0);
+    scene.write_after(0);
+    scene.add_watcher();
+    scene.flood(40);
+    let (at, slowest) = scene.watcher;
+    scene.cluster.set_lagging(at, &[slowest]);
+    assert!(!scene.write_after(300));
+}
+
+#[test]
+fn a_writer_does_not_wait_for_a_watcher_that_may_not_read_its_znode() {
+    let mut scene = Scene::new(0, 0);
+    scene.write_after(0);
+    let only_writable = Acl {
+        perms: perms::WRITE,
+        ..Acl::OPEN
+    };
+    let set = SetAcl {
+        path: path().into(),
+        acl: vec![only_writable],
+        version: -1,
+    };
+    let (at, writer) = scene.writer;
+    let cluster = &mut scene.cluster;
+    cluster.request(at, writer, OpCode::SetAcl, &set.to_bytes());
+    scene.flood(40);
+    assert!((0..5).all(|_| scene.write_after(10)));
+}
+
+#[test]
+fn a_writer_waits_for_a_watcher_whose_events_are_kept_back() {
+    let mut scene = Scene::new(0, 0);
+    let (at, watcher) = scene.watcher;
+    let since = Zxid(scene.cluster.last_zxid(at).0 - 2);
+    let question = Returning::asking(since).to_bytes();
+    let cluster = &mut scene.cluster;
+    cluster.request(at, watcher, OpCode::SetWatches2, &question);
+    cluster.output(at, watcher);
+    scene.flood(40);
+    assert_eq!(scene.cluster.output(at, watcher), []);
+    assert!(!scene.write_after(300));
 }
 
 #[test]

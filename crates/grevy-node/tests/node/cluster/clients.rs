@@ -148,9 +148,9 @@ impl Cluster {
         }
     }
 
-    /// Makes one client of a server lag behind its events, or none.
-    pub fn set_lagging(&mut self, at: usize, client: Option<ClientId>) {
-        self.run(at).clients.lagging = client;
+    /// Makes exactly these clients of a server lag behind their events.
+    pub fn set_lagging(&mut self, at: usize, clients: &[ClientId]) {
+        self.run(at).clients.lagging = clients.to_vec();
     }
 
     /// Whether the client's connection accepts the next frame.

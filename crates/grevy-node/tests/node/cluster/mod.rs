@@ -44,8 +44,8 @@ pub struct Disk {
 #[derive(Default)]
 pub struct Connections {
     all: RefCell<BTreeMap<ClientId, Connection>>,
-    /// The client that reads more slowly than its events come.
-    lagging: Option<ClientId>,
+    /// The clients that read more slowly than their events come.
+    lagging: Vec<ClientId>,
     /// Number of looks whether a waiting client has hung up. Each costs a real server calls of the system.
     looks_for_hangups: Cell<usize>,
 }
@@ -61,7 +61,7 @@ impl Clients for Connections {
     }
 
     fn lags(&self, client: ClientId) -> bool {
-        self.lagging == Some(client)
+        self.lagging.contains(&client)
     }
 }
 

@@ -374,7 +374,8 @@ impl Client {
         let Some(mut wire) = self.wire_soon() else {
             return false;
         };
-        if !self.shared.backlog.is_much(wire.unsent()) {
+        let waiting = wire.unsent() + wire.conn.held_events();
+        if !self.shared.backlog.is_much(waiting) {
             return false;
         }
         let now = self.shared.clock.time();
