@@ -6,6 +6,7 @@
 mod broadcast;
 mod dialling;
 mod discovery;
+mod gaps;
 mod patience;
 mod replaced;
 mod synchronise;

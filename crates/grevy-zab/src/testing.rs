@@ -172,6 +172,13 @@ pub(crate) fn follower(base: Zxid, last: Zxid, leader: i64, link: LinkId) -> Pee
     peer
 }
 
+/// Like [`follower`], but the leader was elected with a history that ends at `end`.
+pub(crate) fn follower_ahead(base: Zxid, last: Zxid, end: Zxid, link: LinkId) -> Peer {
+    let mut peer = member(1, base, last);
+    promise_to_elected(&mut peer, (2, end), link, false);
+    peer
+}
+
 /// Has server 1 find the leader and promise epoch 2 to it over `link`. Returns the outputs.
 pub(crate) fn promise(peer: &mut Peer, leader: i64, link: LinkId) -> Vec<Output> {
     promise_to(peer, leader, link, false)
@@ -184,12 +191,21 @@ pub(crate) fn promise_to(
     link: LinkId,
     is_grevy: bool,
 ) -> Vec<Output> {
+    promise_to_elected(peer, (leader, peer.last()), link, is_grevy)
+}
+
+/// Like [`promise_to`], with the end of the history that the leader was elected with.
+fn promise_to_elected(
+    peer: &mut Peer,
+    (leader, last): (i64, Zxid),
+    link: LinkId,
+    is_grevy: bool,
+) -> Vec<Output> {
     let mut now = Time(0);
     if let Some(next) = peer.next_timeout() {
         now = next;
         peer.handle_timeout(now);
     }
-    let last = peer.last();
     for (from, state) in [(2, PeerState::Following), (3, PeerState::Following)] {
         let state = match from == leader {
             true => PeerState::Leading,

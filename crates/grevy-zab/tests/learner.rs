@@ -171,7 +171,7 @@ fn a_server_votes_with_what_is_on_its_disk() {
         let mut server = Server::new(1, &["1.1", "1.2", "1.3"]);
         // Transactions 1.1 to 1.3 are not known to be committed here, or they could not be taken
         // back.
-        server.join("1.3");
+        server.join("1.1");
         for step in sent {
             server.tell(step);
         }
@@ -331,7 +331,7 @@ fn an_impossible_truncation_leads_to_a_snapshot() {
 #[test]
 fn a_truncation_that_fails_leads_to_a_snapshot() {
     let mut server = Server::new(1, &["1.1", "1.2"]);
-    server.join("1.9");
+    server.join("0.8");
     server.check(&[("TRUNC 0.8", &["truncate to 0.8"]), ("NEWLEADER 2", &[])]);
     let now = server.now;
     let last = zxid("1.2");
@@ -406,4 +406,30 @@ fn joiners_are_told_the_epoch_of_the_present_leader() {
         _ => None,
     });
     assert_eq!(told, Some((3, 2)));
+}
+
+/// A Java leader may have transactions in its tree that the source of its DIFFs lacks (ZOOKEEPER-5094, -4925, -2418).
+/// A learner without these would win the next election by its epoch.
+#[test]
+fn a_history_without_the_end_that_the_leader_was_elected_with_leads_to_a_snapshot() {
+    for (history, steps) in [
+        (
+            &["1.1"][..],
+            &["DIFF 1.2", "PROPOSAL 1.2", "NEWLEADER 2"][..],
+        ),
+        (&["1.1"], &["DIFF 2.1", "PROPOSAL 1.2", "PROPOSAL 2.1"]),
+        (&["1.1"], &["DIFF 1.9", "PROPOSAL 1.3"]),
+        (&["1.1", "1.2", "1.3"], &["TRUNC 1.2"]),
+    ] {
+        let mut server = Server::new(1, history);
+        server.join("1.9");
+        let (last, before) = steps.split_last().unwrap();
+        before.iter().for_each(|step| drop(server.tell(step)));
+        let end = server.peer.last();
+        assert!(server.tell(last).contains(&"leave".to_owned()), "{last}");
+        assert_eq!(server.peer.last(), end, "{last}");
+        server.tell("log durable 1.2");
+        server.connect("1.9");
+        server.check(&[("LEADERINFO 2", &["ACKEPOCH -1 0.0"]), ("SNAP 1.9", &[])]);
+    }
 }

@@ -64,8 +64,11 @@ impl Leader {
         let past = self.learner(link).and_then(|it| common.pasts.get(&it));
         let is_survivor = past.is_some_and(|it| it.has_served_in(last.epoch()));
         let may_harm = !is_survivor && !common.history.contains(last);
+        // An election need not wait for a Grevy learner's snapshot.
+        let prefers_snapshot =
+            self.phase == Phase::Broadcast || !takes_back && !self.is_grevy(common, link);
         let plan = match plan {
-            Plan::Trunc { .. } if may_harm && self.phase == Phase::Broadcast => Plan::Snapshot,
+            Plan::Trunc { .. } if may_harm && prefers_snapshot => Plan::Snapshot,
             Plan::Log { after } if is_survivor => Plan::Log {
                 after: self.without_unaccepted(after),
             },
@@ -326,17 +329,24 @@ impl Leader {
     /// everything behind that zxid at its next start. The beginning of this epoch hides its uncommitted transactions.
     fn name_of_snapshot(&self, common: &Common, link: LinkId, zxid: Zxid) -> Zxid {
         let beginning = self.epoch_zxid();
-        let keeps_more = self.links.get(&link).is_some_and(|learner| {
-            let has_told = |server| common.pasts.contains_key(&server);
-            let is_grevy = learner.restores || learner.server.is_some_and(has_told);
-            !is_grevy && zxid < learner.came_with && learner.came_with <= beginning
-        });
+        let java = self
+            .links
+            .get(&link)
+            .filter(|_| !self.is_grevy(common, link));
+        let keeps_more = java.is_some_and(|it| zxid < it.came_with && it.came_with <= beginning);
         let next = common.history.next_after(zxid);
         let has_earlier_epochs = self.is_established() && next.is_none_or(|next| next > beginning);
         match keeps_more && has_earlier_epochs {
             true => beginning,
             false => zxid,
         }
+    }
+
+    /// Whether the learner has shown itself as a Grevy server, on either port.
+    fn is_grevy(&self, common: &Common, link: LinkId) -> bool {
+        let has_told = |server| common.pasts.contains_key(&server);
+        let learner = self.links.get(&link);
+        learner.is_some_and(|it| it.restores || it.server.is_some_and(has_told))
     }
 
     /// The number of observers that are sent missed transactions.

@@ -1,5 +1,6 @@
 //! A learner appends, acknowledges and commits the leader's transactions.
 
+use super::gaps::ask_for_snapshot;
 use super::{Learner, LearnerKind, Phase};
 use crate::common::{Common, RoleEnded};
 use crate::history::{LogEntry, follows};
@@ -24,9 +25,15 @@ impl Learner {
             return Ok(());
         }
         if !follows(last, zxid) {
-            return Err(RoleEnded(format!(
-                "the leader sent transaction {zxid}, which does not follow {last}"
-            )));
+            let why = format!("the leader sent transaction {zxid}, which does not follow {last}");
+            // The next DIFF would have the same gap.
+            return Err(match self.phase {
+                Phase::Synchronising => ask_for_snapshot(common, &why),
+                _ => RoleEnded(why),
+            });
+        }
+        if self.phase == Phase::Synchronising {
+            self.refuse_gap(common, last, zxid)?;
         }
         // A leader proposes in its epoch only once it is established. Servers with such a proposal must know which configuration is in
         // force, even if UPTODATE never comes.

@@ -51,7 +51,7 @@ pub(super) fn warn_of_replacement(
 #[cfg(test)]
 mod tests {
     use crate::output::{LinkId, Output};
-    use crate::testing::{at, follower, outputs, warnings};
+    use crate::testing::{at, follower, follower_ahead, outputs, warnings};
     use crate::time::Time;
     use alloc::string::ToString;
     use alloc::vec::Vec;
@@ -73,7 +73,7 @@ mod tests {
             (at(1, 7), &[]),
         ] {
             // The history in memory begins with 3.
-            let mut peer = follower(at(1, 3), at(1, 7), 2, LINK);
+            let mut peer = follower_ahead(at(1, 3), at(1, 7), to, LINK);
             peer.handle_packet(Time(0), LINK, Packet::Trunc(to));
             let outputs = outputs(&mut peer);
             assert_eq!(warnings(&outputs), expected);

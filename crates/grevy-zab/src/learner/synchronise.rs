@@ -50,11 +50,13 @@ impl Learner {
                 return Err(ended);
             }
         };
-        if let Some(lost) = lost(&common.history, to) {
-            if common.keeps_own_data() {
-                common.is_kept_out = true;
-                return Err(RoleEnded(format!("the leader does not have {lost}")));
-            }
+        let lost = lost(&common.history, to);
+        if let Some(lost) = lost.as_ref().filter(|_| common.keeps_own_data()) {
+            common.is_kept_out = true;
+            return Err(RoleEnded(format!("the leader does not have {lost}")));
+        }
+        self.refuse_cut(common, asked)?;
+        if let Some(lost) = lost {
             common.warn(format!(
                 "taking back {lost}, which the leader does not have"
             ));
@@ -123,7 +125,9 @@ impl Learner {
         }
         // The snapshot of a leader that does not serve yet has only what is applied; more comes
         // behind it.
-        refuse_loss(common, self.told(common))?;
+        let told = self.told(common);
+        refuse_loss(common, told)?;
+        self.refuse_gap(common, told, zxid)?;
         self.lost = match lost_in(config) {
             // A Java leader knows of none, and its history may be this one.
             None if !common.pasts.contains_key(&self.leader) => common.lost.clone(),

@@ -3,8 +3,8 @@ use crate::Peer;
 use crate::output::LinkId;
 use crate::past::Past;
 use crate::testing::{
-    agreed_member, at, empty_in, follower, incomplete, member, member_among, outputs, promise,
-    promise_to, save, says,
+    agreed_member, at, empty_in, follower, follower_ahead, incomplete, member, member_among,
+    outputs, promise, promise_to, save, says,
 };
 use crate::time::Time;
 use alloc::vec::Vec;
@@ -20,7 +20,7 @@ fn a_configuration_is_forgotten_with_the_transaction_that_brings_it() {
         (Packet::Trunc(at(1, 6)), true),
         (Packet::Trunc(at(1, 5)), false),
     ] {
-        let mut peer = follower(at(1, 3), at(1, 7), 2, LINK);
+        let mut peer = follower_ahead(at(1, 3), at(1, 7), at(1, 5), LINK);
         peer.configuration_proposed(Time(0), Arc::new(EnsembleMembers::parse(text).unwrap()));
         assert!(peer.members().proposed().is_some());
         outputs(&mut peer);
@@ -87,7 +87,7 @@ fn a_server_that_cannot_truncate_asks_for_a_snapshot() {
     let last = at(1, 7);
     // Memory shows the first case at once, only the disk shows the second.
     for (to, refused) in [(at(1, 9), false), (at(1, 2), true)] {
-        let mut peer = follower(at(1, 3), last, 2, LINK);
+        let mut peer = follower_ahead(at(1, 3), last, to, LINK);
         outputs(&mut peer);
         peer.handle_packet(Time(0), LINK, Packet::Trunc(to));
         let truncates = outputs(&mut peer).contains(&Output::Truncate { to });
@@ -353,7 +353,7 @@ fn configuration(version: Zxid) -> Arc<EnsembleMembers> {
 
 #[test]
 fn a_refused_truncation_leaves_the_proposed_configuration_of_the_log() {
-    let mut peer = follower(at(1, 3), at(1, 7), 2, LINK);
+    let mut peer = follower_ahead(at(1, 3), at(1, 7), at(1, 5), LINK);
     peer.configuration_proposed(Time(0), configuration(at(1, 6)));
     peer.handle_packet(Time(0), LINK, Packet::Trunc(at(1, 5)));
     peer.configuration_proposed(Time(0), configuration(at(2, 1)));

@@ -68,6 +68,19 @@ fn unapplied_transactions_that_both_may_have_are_kept() {
     }
 }
 
+/// A Java learner applies the transactions behind TRUNC without logging them, and leaves them out when it leads (ZOOKEEPER-5094).
+#[test]
+fn a_leader_that_is_not_established_sends_a_java_learner_no_applied_transactions_behind_trunc() {
+    for (is_grevy, expected) in [(false, "SNAP"), (true, "TRUNC")] {
+        let mut peer = with_committed(2, 2);
+        if is_grevy {
+            peer.common.pasts.insert(ServerId(3), Past::default());
+        }
+        let mut peer = leader(peer);
+        assert_eq!(answer(&mut peer, LinkId(3), at(1, 9)), Some(expected));
+    }
+}
+
 #[test]
 fn uncommitted_transactions_of_earlier_epochs_give_way_to_a_snapshot() {
     for (last, expected) in [
@@ -216,6 +229,11 @@ fn a_leader_reloads_its_state_only_from_complete_files() {
 /// Server 1, which has lost its leader while `count` proposals were not known to be committed, and
 /// is elected.
 fn with_proposals(count: u32) -> crate::Peer {
+    with_committed(count, 0)
+}
+
+/// Like [`with_proposals`], but the first `committed` ones are known to be committed.
+fn with_committed(count: u32, committed: u32) -> crate::Peer {
     let link = LinkId(7);
     let mut peer = follower(at(1, 3), at(1, 7), 2, link);
     let config = "".into();
@@ -229,6 +247,9 @@ fn with_proposals(count: u32) -> crate::Peer {
         let entry = [].into();
         peer.handle_packet(Time(0), link, Packet::Proposal { zxid, entry });
         peer.log_synced(Time(0), zxid);
+        if counter <= committed {
+            peer.handle_packet(Time(0), link, Packet::Commit(zxid));
+        }
     }
     peer.link_lost(Time(0), link);
     elect(&mut peer, 2);
