@@ -292,7 +292,11 @@ impl Node {
                 Queued::Ended {
                     client, session, ..
                 } => drop(clients.with(client, |c| c.session_refused(session))),
-                Queued::Resumed { client, session } => self.go_on_here(clients, session, client),
+                Queued::Resumed { client, session } => {
+                    self.has_caught_up_here(session, client);
+                    let view = self.view(now, access.tree(), watches);
+                    clients.with(client, |c| c.earlier_writes_applied(view));
+                }
                 Queued::Refused { client, code } => {
                     let view = self.view(now, access.tree(), watches);
                     clients.with(client, |c| c.complete(code, |_| {}, view));

@@ -13,7 +13,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use grevy_proto::dialect::Recursive;
 use grevy_proto::multi::{MultiHeader, MultiOp, MultiOps, decode_multi};
-use grevy_proto::request::{Create, CreateMode, Delete, SetAcl, SetData};
+use grevy_proto::request::{Create, CreateMode, Delete, PathOnly, SetAcl, SetData};
 use grevy_proto::{Acl, Decode, ErrorCode, Id, OpCode, Reader, SessionId, Stat};
 pub(crate) use made::Made;
 
@@ -274,6 +274,8 @@ impl OpenRequest {
         // A record that cannot be decoded is refused, and has no path to name.
         match self.op {
             OpCode::Delete | OpCode::TryRemove => Delete::decode(reader)
+                .map_or_else(|_| only("delete"), |it| Change::of("delete", &it.path)),
+            OpCode::DeleteContainer => PathOnly::decode(reader)
                 .map_or_else(|_| only("delete"), |it| Change::of("delete", &it.path)),
             OpCode::SetData => SetData::decode(reader)
                 .map_or_else(|_| only("setData"), |it| Change::of("setData", &it.path)),

@@ -20,6 +20,7 @@ mod buffer;
 mod confirming;
 mod dialect;
 mod draft;
+mod earlier;
 mod handshake;
 mod identities;
 mod looking_back;
@@ -632,9 +633,5 @@ impl Connection {
 
 /// Whether an operation goes through the node: writes, and operations that must wait for them.
 pub fn is_submitted(op: OpCode) -> bool {
-    let waits = matches!(
-        op,
-        OpCode::DeleteContainer | OpCode::Sync | OpCode::CloseSession
-    );
-    op.is_change() || waits
+    op.is_change() || matches!(op, OpCode::Sync | OpCode::CloseSession)
 }

@@ -97,7 +97,7 @@ pub(crate) fn of_events(
         OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => {
             of_single(ChangeKind::Created)
         }
-        OpCode::Delete => of_single(ChangeKind::Deleted),
+        OpCode::Delete | OpCode::DeleteContainer => of_single(ChangeKind::Deleted),
         OpCode::Multi if record.len() < LONG => sum_of_parts(record, |part| match part {
             MultiOp::SetData(_) => of_change(ChangeKind::DataChanged, part.path()),
             MultiOp::Create(..) | MultiOp::CreateTtl(_) => {
@@ -144,7 +144,7 @@ pub(crate) fn of_freed(op: OpCode, record: &[u8], tree: &Tree) -> usize {
     }
     let of_path = |path: &str| tree.at_most(path, |znode| znode.data_len());
     let bytes = match op {
-        OpCode::Delete => single_path(op, record).map_or(0, of_path),
+        OpCode::Delete | OpCode::DeleteContainer => single_path(op, record).map_or(0, of_path),
         OpCode::Multi if record.len() < LONG => sum_of_parts(record, |part| match part {
             MultiOp::Delete(_) => of_path(part.path()),
             _ => 0,

@@ -106,7 +106,7 @@ pub(crate) enum Queued {
         session: SessionId,
         number: u64,
     },
-    /// A client of this leader has resumed its session, and goes on after the session's earlier writes.
+    /// A client of this leader has resumed its session, and may read after the session's earlier writes.
     Resumed {
         client: ClientId,
         session: SessionId,

@@ -2,11 +2,14 @@
 //! `ContainerManager`.
 
 use crate::config::NodeConfig;
+use crate::node::Node;
+use crate::request::{Asker, Request};
 use crate::time::{Now, Time};
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
+use grevy_proto::{Encode, OpCode, SessionId, Zxid};
 use grevy_tree::{EphemeralType, Tree, Znode};
 
 /// Most znodes that one step of a search finds.
@@ -24,6 +27,9 @@ const DATA_LEN: usize = if cfg!(debug_assertions) {
 const LOOKS: usize = AT_ONCE * 16;
 /// Time between two steps, in which the node serves others.
 const PAUSE: Duration = Duration::from_millis(10);
+/// Time between two steps while a follower lags. This still allows six times the default number of deletions.
+const LONG_PAUSE: Duration = Duration::from_millis(250);
+const MINUTE: Duration = Duration::from_secs(60);
 
 /// Finds znodes to delete from time to time, a bounded number a minute.
 #[derive(Debug)]
@@ -35,6 +41,8 @@ pub struct Reaper {
     search: Search,
     /// Whether a search begins with the TTL znodes. The kinds take turns when there is more to delete than allowed.
     ttl_first: bool,
+    /// The node's newest transaction after the last step that found something.
+    proposed: Zxid,
 }
 
 /// How far a search has come.
@@ -51,7 +59,7 @@ impl Reaper {
     /// Creates a reaper that searches for the first time one interval after `now`.
     pub fn new(config: &NodeConfig, now: Time) -> Self {
         let interval = config.reap_interval.max(Duration::from_millis(1));
-        let minutes = interval.as_secs_f64() / 60.0;
+        let minutes = interval.min(MINUTE).div_duration_f64(MINUTE);
         Self {
             interval,
             per_search: ((f64::from(config.reap_per_minute) * minutes) as usize).max(1),
@@ -59,6 +67,7 @@ impl Reaper {
             due: now + interval,
             search: Search::default(),
             ttl_first: false,
+            proposed: Zxid::ZERO,
         }
     }
 
@@ -67,12 +76,9 @@ impl Reaper {
         self.due
     }
 
-    /// Returns some of the paths that may be deleted, if a step of a search is due. They are checked
+    /// Returns some of the paths that may be deleted, as one step of a search. They are checked
     /// again when their deletion is prepared. `events` tells how many events a deletion causes.
-    pub fn reap(&mut self, now: Now, tree: &Tree, events: impl Fn(&str) -> usize) -> Vec<Box<str>> {
-        if now.time < self.due {
-            return Vec::new();
-        }
+    fn step(&mut self, now: Now, tree: &Tree, events: impl Fn(&str) -> usize) -> Vec<Box<str>> {
         let mut search = core::mem::take(&mut self.search);
         let most = AT_ONCE.min(self.per_search - search.found);
         let containers = tree.containers(search.containers);
@@ -115,6 +121,7 @@ impl Reaper {
         self.due = now.time + self.interval;
         if search.found == self.per_search {
             (self.search, self.ttl_first) = (next, !self.ttl_first);
+            self.due = now.time + self.interval.min(MINUTE);
         } else if znodes.next().is_some() {
             (self.search, self.due) = (search, now.time + PAUSE);
         }
@@ -130,6 +137,29 @@ impl Reaper {
         // The counter wraps around.
         stat.cversion != 0
             || (self.never_used_ms > 0 && wall_ms.saturating_sub(stat.mtime) > self.never_used_ms)
+    }
+}
+
+impl Node {
+    /// Does the next step of the reaper, if that is due. Its deletions pass the limits for clients' writes, and
+    /// therefore wait for the last step's and for followers that lag. `events`: see [`Reaper::step`].
+    pub(crate) fn reap(&mut self, now: Now, tree: &Tree, events: impl Fn(&str) -> usize) {
+        if now.time < self.reaper.due {
+            return;
+        }
+        // A later leader may have taken the last deletions back.
+        if self.applied < self.reaper.proposed.min(self.queued) {
+            self.reaper.due = now.time + PAUSE;
+            return;
+        }
+        for path in self.reaper.step(now, tree, events) {
+            let delete = Request::own(SessionId::NONE, OpCode::DeleteContainer, path.to_bytes());
+            self.decide(now, tree, Asker::Node, &delete);
+            self.reaper.proposed = self.queued;
+        }
+        if self.slows_writers() {
+            self.reaper.due = self.reaper.due.max(now.time + LONG_PAUSE);
+        }
     }
 }
 

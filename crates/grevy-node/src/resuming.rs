@@ -4,7 +4,7 @@
 //! client would give up a live session. A refusal therefore waits until a quorum has confirmed the leader.
 
 use crate::clients::Clients;
-use crate::connection::{ClientId, CloseReason, Connect};
+use crate::connection::{ClientId, CloseReason, Connect, Connection};
 use crate::forwarding::sync_request;
 use crate::node::{Node, Queued};
 use crate::output::Service;
@@ -15,7 +15,7 @@ use grevy_proto::SessionId;
 use grevy_proto::quorum::{Packet, STRAGGLER};
 use grevy_zab::LinkId;
 
-/// Longest queue in which a leader searches for the writes of a session that is resumed. Behind a longer one, the connection always waits.
+/// Longest queue in which a leader searches for the writes of a session that is resumed. Behind a longer one, reads always wait.
 const SEARCHED: usize = 1024;
 
 /// A client that resumes a session at a learner.
@@ -64,30 +64,25 @@ impl Node {
         self.resume_later(now.time, ask, false);
     }
 
-    /// Tells a client of this leader that its session goes on. The connection first waits for the session's earlier writes.
+    /// Tells a client of this leader that its session goes on. Its reads wait for the session's earlier writes.
     /// A client that looks whether its unanswered create took effect would otherwise create a second znode (P1).
     pub(crate) fn resume_here(&mut self, now: Now, clients: &impl Clients, ask: Connect) {
         let (client, session) = (ask.client, ask.session);
         let is_earlier =
             |it: &Queued| matches!(it, Queued::Txn { header, .. } if header.session == session);
         let waits = self.queue.len() > SEARCHED || self.queue.iter().any(is_earlier);
-        clients.with(client, |c| {
-            c.await_earlier_writes(waits);
-            c.session_opened(session, now.time);
-        });
-        if waits {
+        // One call does both, because another thread may hand in a frame as soon as the session is open.
+        let open = |c: &mut Connection| {
+            let is_waiting = c.session_opened(session, now.time) && waits;
+            is_waiting.then(|| c.await_earlier_writes())
+        };
+        if clients.with(client, open).flatten().is_some() {
             self.queue.push_back(Queued::Resumed { client, session });
         }
     }
 
-    /// Lets a connection go on whose session's earlier writes are applied.
-    pub(crate) fn go_on_here(
-        &mut self,
-        clients: &impl Clients,
-        session: SessionId,
-        client: ClientId,
-    ) {
-        clients.with(client, |c| c.await_earlier_writes(false));
+    /// Notes that the earlier writes of a resumed session are applied.
+    pub(crate) fn has_caught_up_here(&mut self, session: SessionId, client: ClientId) {
         // These writes may have come through another server, but do not show that the session has moved there.
         if self.clock.client(session) == Some(client) {
             self.clock.asked(session, true);

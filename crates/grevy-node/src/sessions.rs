@@ -15,7 +15,7 @@ use crate::signs::Sign;
 use crate::time::{Now, Time};
 use crate::watches::Watches;
 use core::time::Duration;
-use grevy_proto::{Encode, OpCode, ServerId, SessionId};
+use grevy_proto::{ServerId, SessionId};
 use grevy_tree::Tree;
 use grevy_zab::LinkId;
 
@@ -207,12 +207,5 @@ impl Node {
             self.reap(now, tree, of_deletion);
         }
         self.follow_up(now);
-    }
-
-    fn reap(&mut self, now: Now, tree: &Tree, events: impl Fn(&str) -> usize) {
-        for path in self.reaper.reap(now, tree, events) {
-            let delete = Request::own(SessionId::NONE, OpCode::DeleteContainer, path.to_bytes());
-            self.decide(now, tree, Asker::Node, &delete);
-        }
     }
 }

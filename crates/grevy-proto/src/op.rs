@@ -137,6 +137,7 @@ impl OpCode {
                 | Self::CreateContainer
                 | Self::CreateTtl
                 | Self::Delete
+                | Self::DeleteContainer
                 | Self::SetData
                 | Self::SetAcl
                 | Self::Multi

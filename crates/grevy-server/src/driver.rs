@@ -37,6 +37,7 @@ use crate::tree_lock::TreeLock;
 use crate::watch_lock::WatchLock;
 use alarm::Alarm;
 use call::Call;
+use grevy_node::audit::Audited;
 use grevy_node::{ClientId, Node, NodeConfig, Shell, Status};
 use grevy_proto::Zxid;
 use grevy_tree::Tree;
@@ -219,6 +220,9 @@ impl Driver {
             self.last_commit.wait(queued);
         }
         outbox::send_soon(after.links);
+        if let Some(audit) = &self.audit {
+            audit.own_changes(after.audited);
+        }
         self.quota_warnings.tell(after.exceeded_quotas, &self.tree);
         if after.drops_clients {
             for client in self.clients.all() {
@@ -281,6 +285,8 @@ struct Deferred {
     last_commit: Option<last_commit::Queued>,
     /// Quotas that were exceeded by what was applied.
     exceeded_quotas: BTreeSet<Box<str>>,
+    /// Changes for the audit log that the server has made itself.
+    audited: Vec<Audited>,
     /// Whether clients may have frames that waited.
     wakes_clients: bool,
     /// Whether to disconnect all clients.

@@ -165,11 +165,16 @@ impl AclTable {
         self.known -= usize::from(list.is_some());
         self.known_size -= list.as_ref().map_or(0, |list| list.size());
         self.listing.preserve(number, list.as_ref());
+        self.by_list.remove(entry.hash, number);
+        self.vacant.push(number);
+        self.retire(list);
+    }
+
+    /// Frees a list, or leaves a long one to the [lent lists](crate::Tree::return_lists).
+    pub(crate) fn retire(&mut self, list: Option<Arc<AccessList>>) {
         if let Some(lent) = &mut self.lent {
             lent.retire(list);
         }
-        self.by_list.remove(entry.hash, number);
-        self.vacant.push(number);
     }
 
     /// Returns a list. An unknown list grants nothing (an empty list would grant everything).

@@ -502,7 +502,10 @@ impl Tree {
         let acls = &self.acls;
         let parent_acl = self.arena.node(parent).acl;
         let hidden = |number| (!acls.is_public(number)).then(|| acls.list(number));
-        self.hindsight.note(hidden(acl), hidden(parent_acl));
+        for list in self.hindsight.note(hidden(acl), hidden(parent_acl)) {
+            self.acls.retire(Some(list));
+        }
+        let acls = &self.acls;
         changes(Change {
             kind,
             path: if path.is_empty() { "/" } else { path },

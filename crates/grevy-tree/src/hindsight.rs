@@ -9,10 +9,11 @@
 //! is known about the time before such a transaction.
 
 use crate::change::ChangeKind;
-use crate::permission::{AccessList, OPEN};
+use crate::permission::{AccessList, LONG, OPEN};
 use alloc::collections::btree_map::Entry;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use grevy_proto::Zxid;
 use grevy_proto::txn::Txn;
 
@@ -97,15 +98,17 @@ impl Hindsight {
     }
 
     /// Notes a change of the latest transaction. `None` stands for a list that lets everybody read.
+    /// Returns the long lists of the notes that have made room. Freeing these may take milliseconds.
     pub(crate) fn note(
         &mut self,
         list: Option<&Arc<AccessList>>,
         parent_list: Option<&Arc<AccessList>>,
-    ) {
+    ) -> Vec<Arc<AccessList>> {
+        let mut given_up = Vec::new();
         let at = self.latest;
         self.latest.1 += 1;
         if list.is_none() && parent_list.is_none() {
-            return;
+            return given_up;
         }
         let note = Note {
             at,
@@ -120,14 +123,19 @@ impl Hindsight {
             *uses += 1;
         }
         while (self.notes.len() >= self.most || self.list_bytes > self.most_list_bytes)
-            && let Some(oldest) = self.drop_oldest()
+            && let Some(oldest) = self.take_oldest()
         {
-            self.since = self.since.max(oldest);
+            self.since = self.since.max(oldest.at.0);
+            let is_last =
+                |list: &&Arc<AccessList>| !self.uses.contains_key(&Arc::as_ptr(list).addr());
+            let long = oldest.lists().filter(|list| list.len() >= LONG);
+            given_up.extend(long.filter(is_last).cloned());
         }
         self.notes.push_back(note);
+        given_up
     }
 
-    fn drop_oldest(&mut self) -> Option<Zxid> {
+    fn take_oldest(&mut self) -> Option<Note> {
         let note = self.notes.pop_front()?;
         for list in note.lists() {
             if let Entry::Occupied(mut uses) = self.uses.entry(Arc::as_ptr(list).addr()) {
@@ -138,7 +146,7 @@ impl Hindsight {
                 }
             }
         }
-        Some(note.at.0)
+        Some(note)
     }
 
     /// Forgets everything up to `zxid`, because the log does not tell it right. Further notes of that time
@@ -147,7 +155,7 @@ impl Hindsight {
         self.since = self.since.max(zxid);
         let outdated = self.notes.partition_point(|note| note.at.0 <= zxid);
         for _ in 0..outdated.min(FREED_AT_ONCE) {
-            self.drop_oldest();
+            self.take_oldest();
         }
     }
 }
@@ -230,6 +238,18 @@ mod tests {
     }
 
     #[test]
+    fn a_long_list_is_handed_back_with_its_last_note() {
+        let mut hindsight = Hindsight {
+            most: 1,
+            ..Hindsight::new()
+        };
+        let entries = |len| vec![NOBODY[0].clone(); len];
+        let [short, long] = [1, LONG].map(|len| Arc::new(AccessList::new(entries(len), 1)));
+        let given_up = [&long, &long, &short, &long].map(|list| hindsight.note(Some(list), None));
+        assert_eq!(given_up.map(|lists| lists.len()), [0, 0, 1, 0]);
+    }
+
+    #[test]
     fn lists_that_take_turns_count_once_each() {
         let mut hindsight = Hindsight::new();
         let lists = [(); 2].map(|()| long());
@@ -247,7 +267,7 @@ mod tests {
         let mut hindsight = Hindsight::new();
         let closed = Arc::new(AccessList::new(NOBODY.to_vec(), 1));
         hindsight.begin(Zxid(1));
-        (0..1000).for_each(|_| hindsight.note(Some(&closed), None));
+        (0..1000).for_each(|_| drop(hindsight.note(Some(&closed), None)));
         hindsight.forget(Zxid(1));
         assert!(!hindsight.reaches(Zxid(0)));
         assert_eq!(hindsight.notes.len(), 1000 - FREED_AT_ONCE);

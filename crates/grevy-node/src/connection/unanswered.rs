@@ -32,7 +32,7 @@ pub(super) struct Submitted {
     pub(super) path: u16,
     /// More about it, if it is in the dialect of ClickHouse Keeper.
     pub(super) dialect: Option<Box<dialect::Request>>,
-    /// Whether it only has the leader confirmed, for the reads behind it, and gets no reply.
+    /// Whether it only holds up the reads behind it, and gets no reply. Mostly it has the leader confirmed.
     pub(super) confirms: bool,
 }
 
@@ -162,6 +162,12 @@ impl Unanswered {
         self.submitted_bytes += request.bytes;
         self.weight += request.weight;
         self.requests.push_back(Request::Submitted(request));
+    }
+
+    /// Like [`Unanswered::submit`], for a request without a reply that does not have the leader confirmed.
+    pub(super) fn submit_unconfirming(&mut self, request: Submitted) {
+        self.submit(request);
+        self.confirms_from = None;
     }
 
     /// Takes what is noted about the oldest request, if that is a write in the dialect.

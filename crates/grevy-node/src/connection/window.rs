@@ -17,25 +17,12 @@ impl Connection {
             State::Open(_) => {
                 self.looking_back.is_none()
                     && !self.writing.is_held()
-                    && !self.awaits_earlier
                     && (!self.is_patient || self.unanswered.is_empty())
                     && self.unanswered.len() < config.max_pending_requests
                     && (self.has_room(config, 0) || self.has_extra_room(config))
                     && !self.unanswered.begins_with_read()
             }
         }
-    }
-
-    /// Whether the connection accepts no frame because writes of its session's earlier connections are not applied yet.
-    /// The end of this wait adds no output.
-    #[inline]
-    pub fn awaits_earlier_writes(&self) -> bool {
-        self.awaits_earlier
-    }
-
-    /// Begins or ends the wait for [earlier writes](Connection::awaits_earlier_writes).
-    pub(crate) fn await_earlier_writes(&mut self, waits: bool) {
-        self.awaits_earlier = waits;
     }
 
     /// Allows so many further bytes of requests, and of answers, while writes are under way. More writes then share a slow sync.

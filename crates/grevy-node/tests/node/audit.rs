@@ -4,7 +4,7 @@ use crate::world::World;
 use grevy_node::NodeConfig;
 use grevy_node::audit::Outcome;
 use grevy_proto::multi::{MultiOp, encode_multi};
-use grevy_proto::request::{Check, Delete, RequestHeader, SetData};
+use grevy_proto::request::{Check, Delete, PathOnly, RequestHeader, SetData};
 use grevy_proto::{Encode, OpCode, Xid};
 
 /// A multi that sets `/a` many times, and then the znode at `last`.
@@ -90,4 +90,28 @@ fn a_failed_multi_is_one_failure_whatever_its_parts_are() {
             .collect();
         assert_eq!(audited, [("multiOperation", Outcome::Failure)], "{parts:?}");
     }
+}
+
+#[test]
+fn a_delete_container_of_a_client_is_audited_as_a_delete() {
+    let mut world = World::with(NodeConfig {
+        audit: true,
+        ..NodeConfig::default()
+    });
+    let (client, _) = world.connect();
+    world.create(client, "/a", 0);
+    for _ in 0..2 {
+        world.send(
+            client,
+            OpCode::DeleteContainer,
+            &PathOnly { path: "/a".into() },
+        );
+    }
+    world.sync();
+    let audited = world.audited(client).into_iter().skip(1);
+    let audited: Vec<_> = audited
+        .map(|it| (it.change.operation, it.change.path.unwrap(), it.outcome))
+        .collect();
+    let outcomes = [Outcome::Success, Outcome::Failure];
+    assert_eq!(audited, outcomes.map(|it| ("delete", "/a".to_owned(), it)));
 }

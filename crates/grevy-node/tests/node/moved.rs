@@ -4,7 +4,7 @@ use crate::cluster;
 use crate::cluster::Cluster;
 use crate::turns::{open, started};
 use grevy_node::{ClientId, Clients as _, CloseReason};
-use grevy_proto::{ErrorCode, OpCode, SessionId, Xid};
+use grevy_proto::{Encode as _, ErrorCode, OpCode, SessionId, Xid};
 use std::time::Duration;
 
 const SECONDS: Duration = Duration::from_secs(30);
@@ -385,17 +385,27 @@ fn resume_behind_own_write(first: usize, is_local: bool) -> (Cluster, usize, Cli
     (cluster, leader, client)
 }
 
+fn look_for(cluster: &mut Cluster, at: usize, client: ClientId, path: &str) -> Xid {
+    let record = [path.to_bytes(), false.to_bytes()].concat();
+    cluster.request(at, client, OpCode::Exists, &record)
+}
+
 /// A client looks whether its unanswered create took effect, and would otherwise create a second znode for its lock.
 #[test]
 fn a_session_resumed_at_the_leader_waits_for_its_earlier_writes() {
     for (first, is_local) in [(0, false), (1, false), (0, true)] {
         let (mut cluster, leader, client) = resume_behind_own_write(first, is_local);
+        let read = look_for(&mut cluster, leader, client, "/earlier");
+        let write = cluster.create(leader, client, "/earlier");
         cluster.finish_all();
-        assert!(!cluster.is_receptive(leader, client), "{first} {is_local}");
         cluster.stuck.clear();
         cluster.finish_all();
-        assert!(cluster.exists(leader, "/earlier"));
-        assert!(cluster.is_receptive(leader, client), "{first} {is_local}");
+        let expected = [(read, ErrorCode::Ok), (write, ErrorCode::NodeExists)];
+        assert_eq!(
+            cluster.replies(leader, client),
+            expected,
+            "{first} {is_local}"
+        );
     }
 }
 
@@ -407,7 +417,8 @@ fn a_session_resumed_at_the_leader_does_not_wait_for_writes_of_others() {
     cluster.stuck.extend([one, other]);
     cluster.create(leader, writer, "/waits");
     let client = cluster.resume(leader, session);
-    assert!(cluster.is_receptive(leader, client));
+    let read = look_for(&mut cluster, leader, client, "/waits");
+    assert_eq!(cluster.replies(leader, client), [(read, ErrorCode::NoNode)]);
 }
 
 #[test]

@@ -116,6 +116,33 @@ fn no_more_containers_are_deleted_in_a_minute_than_allowed() {
 }
 
 #[test]
+fn the_limit_for_a_minute_holds_with_a_longer_interval() {
+    let mut world = with_containers(NodeConfig {
+        reap_per_minute: 40,
+        reap_interval: Duration::from_secs(3600),
+        ..NodeConfig::default()
+    });
+    world.advance(Duration::from_secs(3540));
+    for left in [CONTAINERS - 40, CONTAINERS - 80, 1] {
+        world.advance(Duration::from_secs(61));
+        assert_eq!(containers(&world), left);
+    }
+}
+
+#[test]
+fn no_further_containers_are_deleted_while_the_last_deletions_wait_for_the_disk() {
+    let mut world = with_containers(NodeConfig::default());
+    world.advance(Duration::from_secs(59));
+    world.expire(Duration::from_secs(1));
+    let proposed = world.unsynced().len();
+    assert!(proposed > 0);
+    (0..20).for_each(|_| world.expire(Duration::from_millis(10)));
+    assert_eq!(world.unsynced().len(), proposed);
+    world.advance(Duration::from_secs(1));
+    assert_eq!(containers(&world), 1);
+}
+
+#[test]
 fn a_ttl_znode_expires_although_more_containers_wait_than_may_be_deleted() {
     let config = NodeConfig {
         reap_per_minute: 15,

@@ -67,6 +67,15 @@ impl AuditLog {
         self.answered(changes.into_iter().map(Answered::Change).collect());
     }
 
+    /// Writes changes that the server has made itself. The end of a session may have more than there is room for, so
+    /// they wait in portions.
+    pub(crate) fn own_changes(&self, changes: Vec<Audited>) {
+        let mut changes = changes.into_iter();
+        while changes.len() > 0 {
+            self.changes(changes.by_ref().take(queue::AT_ONCE).collect());
+        }
+    }
+
     /// Writes changes. The log's own thread lists the changes of long multis.
     pub fn answered(&self, changes: Vec<Answered>) {
         let item = |changes| match changes {

@@ -18,7 +18,7 @@ const LONG: usize = 1 << 10;
 /// Memory of the lines that are written at once, in bytes.
 const BATCH: usize = 64 << 10;
 /// Most lines that are written at once. Each may have some kilobytes.
-const AT_ONCE: usize = 1024;
+pub(super) const AT_ONCE: usize = 1024;
 /// Time for which lines gather after some were written. Waking the thread for each line would take
 /// longer than the change itself.
 const GATHER: Duration = Duration::from_millis(2);
@@ -92,7 +92,8 @@ impl Queue {
     pub fn push(&self, items: Vec<Item>) {
         let memory = memory(&items);
         let before = self.waiting.memory.fetch_add(memory, Ordering::Relaxed);
-        let room = room(before > 0 && items.iter().any(Item::is_long));
+        let is_long = items.len() >= AT_ONCE || items.iter().any(Item::is_long);
+        let room = room(before > 0 && is_long);
         let sent = match before + memory > room {
             true => Err(items),
             // Sending fails only after a panic of the thread.
@@ -120,7 +121,7 @@ impl Queue {
     }
 }
 
-/// Most memory for lines that wait. Long multis and long lines may fill only a part: one client can cause these faster than they are written.
+/// Most memory for lines that wait. Long multis, long lines and long series may fill only a part: one client can cause these faster than they are written.
 fn room(is_long: bool) -> usize {
     let all = Budget::default().audit();
     if is_long { all / 4 * 3 } else { all }
@@ -243,6 +244,25 @@ mod tests {
         drop(start_reading);
         assert!(queue.close(Duration::MAX));
         assert_eq!(told.iter().sum::<usize>(), 10_000);
+    }
+
+    #[test]
+    fn the_end_of_a_large_session_leaves_room_for_the_lines_of_others() {
+        let (start_reading, started) = channel::<()>();
+        let queue = Queue::start(move |_, _| _ = started.recv()).unwrap();
+        let line = |_| {
+            Item::Line(Event::Change(Audited {
+                session: SessionId(1),
+                ids: None,
+                change: Change::ephemeral_deleted("/a"),
+                outcome: Outcome::Success,
+            }))
+        };
+        while queue.waiting.lost.load(Ordering::Relaxed) == 0 {
+            queue.push((0..AT_ONCE).map(line).collect());
+        }
+        assert!(queue.memory() <= room(true));
+        drop(start_reading);
     }
 
     #[test]

@@ -98,8 +98,8 @@ impl Shell for Call<'_> {
         let watches = &*self.driver.watches;
         self.node
             .apply_committed(self.now, &mut access, watches, clients);
-        let exceeded = access.tree().take_exceeded_quotas();
-        self.after.exceeded_quotas.extend(exceeded);
+        let mut exceeded = access.tree().take_exceeded_quotas();
+        self.after.exceeded_quotas.append(&mut exceeded);
         let waited = access.applying.take_waiting();
         self.after.need_whole_tree.extend(waited);
     }
@@ -213,11 +213,7 @@ impl Call<'_> {
                     *driver.lacks_room.lock() = None;
                 }
             }
-            Output::Audited(change) => {
-                if let Some(audit) = &driver.audit {
-                    audit.changes(vec![change]);
-                }
-            }
+            Output::Audited(change) => self.after.audited.push(change),
             Output::DropClients => {
                 // The next outputs may open the service or replace the tree. No read of these connections must follow.
                 self.clients.release();

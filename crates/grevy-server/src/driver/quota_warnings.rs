@@ -21,22 +21,32 @@ pub struct QuotaWarnings(Mutex<BTreeMap<(Box<str>, &'static str), Instant>>);
 impl QuotaWarnings {
     /// Logs each exceeded limit of these quotas, unless that was done a short time ago.
     pub fn tell(&self, exceeded: BTreeSet<Box<str>>, tree: &TreeLock) {
-        for path in exceeded {
+        // One multi may exceed thousands of quotas, and the log's thread calls this function.
+        for path in exceeded
+            .iter()
+            .take_while(|_| self.has_room(Instant::now()))
+        {
             // The quota may have been deleted meanwhile.
-            let lines = tree.read().quota(&path).map(|quota| lines(&quota));
+            let lines = tree.read().quota(path).map(|quota| lines(&quota));
             for (limit, line) in lines.unwrap_or_default() {
-                if self.is_news(&path, limit, Instant::now()) {
+                if self.is_news(path, limit, Instant::now()) {
                     warn!("{line}");
                 }
             }
         }
     }
 
-    fn is_news(&self, path: &str, limit: &'static str, now: Instant) -> bool {
+    /// Forgets old warnings. Returns whether there may be a further one.
+    fn has_room(&self, now: Instant) -> bool {
         let mut told = self.0.lock();
         told.retain(|_, at| now.saturating_duration_since(*at) < REPEATED);
-        let key = (path.into(), limit);
-        let is_news = told.len() < MAX_LIMITS && !told.contains_key(&key);
+        told.len() < MAX_LIMITS
+    }
+
+    fn is_news(&self, path: &str, limit: &'static str, now: Instant) -> bool {
+        let has_room = self.has_room(now);
+        let (mut told, key) = (self.0.lock(), (path.into(), limit));
+        let is_news = has_room && !told.contains_key(&key);
         if is_news {
             told.insert(key, now);
         }

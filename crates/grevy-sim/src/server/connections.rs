@@ -11,7 +11,7 @@ use crate::planted::{Bug, Rewriter, without_limit};
 use crate::workload;
 use crate::world::{Context, Event};
 use grevy_node::connection::{CloseReason, Connect};
-use grevy_node::{Action, ClientId, Connection, NodeConfig, Request, Service, Time, View};
+use grevy_node::{Action, ClientId, Connection, Request, Service, Time, View};
 use grevy_proto::connect::ConnectRequest;
 use grevy_proto::{Encode, OpCode, SessionId, Zxid};
 use grevy_tree::watch::WatcherId;
@@ -153,7 +153,7 @@ impl Server {
             .connections
             .borrow()
             .get(&client)
-            .is_some_and(|c| takes_frames(c, &self.node_config, ctx.options.bug));
+            .is_some_and(|c| c.is_receptive(&self.node_config));
         socket.parked = !receptive && !socket.draining;
         if socket.parked {
             return;
@@ -223,7 +223,10 @@ impl Server {
                 watches: &run.watches,
                 config: &self.node_config,
             };
-            while takes_frames(connection, &self.node_config, ctx.options.bug) {
+            if ctx.options.bug == Some(Bug::ReadsBeforeOldWrites) {
+                connection.earlier_writes_applied(view);
+            }
+            while connection.is_receptive(&self.node_config) {
                 let limit = match connection.session() {
                     Some(_) => FRAME_LIMIT,
                     None => CONNECT_LIMIT,
@@ -589,10 +592,4 @@ fn register_read(frame: &[u8]) -> Option<(i32, Vec<u8>)> {
     let path = frame.get(12..frame.len().checked_sub(1)?)?;
     let text = std::str::from_utf8(path).ok()?;
     (op == OpCode::GetData.wire() && workload::is_register(text)).then(|| (xid, path.to_vec()))
-}
-
-/// Whether the connection accepts the next frame. Plants [`Bug::ReadsBeforeOldWrites`].
-fn takes_frames(connection: &Connection, config: &NodeConfig, bug: Option<Bug>) -> bool {
-    let is_hasty = bug == Some(Bug::ReadsBeforeOldWrites) && connection.session().is_some();
-    connection.is_receptive(config) || is_hasty && connection.awaits_earlier_writes()
 }
