@@ -14,6 +14,7 @@ mod options;
 mod range;
 mod reader;
 mod record;
+mod repeats;
 mod take_over;
 mod truncate;
 mod witnesses;

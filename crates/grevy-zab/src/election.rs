@@ -548,10 +548,13 @@ impl Election {
         let may_be_established = vote.epoch > i64::from(vote.zxid.epoch().0);
         // A leader of a later epoch may be another ensemble's, so its own word is not enough.
         let may_have_all = vote.epoch == own.epoch && (may_be_established || vote.zxid >= own.zxid);
+        // A Java server that a reconfiguration has named leads without an election, and tells only that transaction.
+        let is_named = (vote.round, vote.epoch) == (-1, -1)
+            && vote.zxid.0 == self.memberships.committed().version;
         self.is_stalled
             && own.voter_status == VoterStatus::Normal
             && leader.is_some_and(|leader| leader.connected == Some(true))
-            && may_have_all
+            && (may_have_all || is_named)
             && self.electable(vote)
     }
 

@@ -1,10 +1,13 @@
 //! Tests sessions, and znodes that expire, in real time.
 
-use crate::client::{Client, receive};
+use crate::client::{Client, receive, resume_frame};
 use crate::test_server::{PATIENCE, SHORT_TICKS, TestServer};
-use grevy_proto::{ErrorCode, Xid};
+use grevy_node::NodeConfig;
+use grevy_proto::reply::ReplyHeader;
+use grevy_proto::{Decode as _, ErrorCode, Reader, Xid};
 use socket2::SockRef;
 use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -229,4 +232,45 @@ fn a_stopped_server_frees_its_data() {
     drop(server);
     client.wait_for_end();
     assert!(tree.upgrade().is_none(), "something still has the tree");
+}
+
+/// A very long request waits outside the connection, and no output tells its task to go on.
+#[test]
+fn short_and_long_reads_of_a_resumed_session_wait_for_its_earlier_write() {
+    let (server, gate) = TestServer::gated("resumed-behind-write", "");
+    let newest = || {
+        let all = server.parts.serving.clients.all().into_iter();
+        all.max_by_key(|it| it.id()).expect("a connection")
+    };
+    let has_request = || {
+        let connection = newest();
+        let conn = &connection.wire().conn;
+        conn.outstanding() > 0 || !conn.is_receptive(&NodeConfig::default())
+    };
+    let await_request = || {
+        let end = Instant::now() + PATIENCE;
+        while !has_request() && Instant::now() < end {
+            std::thread::yield_now();
+        }
+    };
+    for path in ["/".to_owned(), format!("/{}", "p".repeat(900_000))] {
+        let mut old = Client::connect(server.address);
+        gate.set(true);
+        let set = Client::set_frame("/", b"");
+        old.stream.write_all(&set).expect("it is sent");
+        while server.parts.driver.look_at_node(|it| it.outstanding()) == 0 {
+            std::thread::yield_now();
+        }
+        let before = server.parts.tree.read().last_zxid();
+        let mut stream = TcpStream::connect(server.address).expect("the port is open");
+        let handshake = resume_frame(old.session, PATIENCE);
+        stream.write_all(&handshake).expect("it is sent");
+        let mut new = Client::connected(stream);
+        let get = Client::get_frame(&path);
+        new.stream.write_all(&get).expect("it is sent");
+        await_request();
+        gate.set(false);
+        let header = ReplyHeader::decode(&mut Reader::new(&new.receive()));
+        assert!(header.expect("a header").zxid > before);
+    }
 }

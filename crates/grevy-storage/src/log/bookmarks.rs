@@ -59,7 +59,7 @@ pub(super) fn open(
     file: Zxid,
     bookmark: Option<Bookmark>,
 ) -> Result<LogReader, DiskError> {
-    let mut reader = LogReader::open(disk, &dir.join(names::log(file)))?;
+    let mut reader = LogReader::without_repeats(disk, &dir.join(names::log(file)))?;
     if let Some(bookmark) = bookmark.filter(|bookmark| bookmark.file == file) {
         reader.skip_to(bookmark.offset, bookmark.zxid)?;
     }

@@ -1,6 +1,7 @@
 //! Reads one log file, record by record, and says how it ends.
 
 use super::record::{self, END_MARK, FRAME, MIN_ENTRY, PREFIX};
+use super::repeats::Repeats;
 use crate::disk::{Disk, DiskError, File, OpenMode};
 use crate::header::{self, HEADER_LEN, LOG_MAGIC};
 use grevy_proto::Zxid;
@@ -20,6 +21,8 @@ pub struct LogReader {
     base: u64,
     /// Offset in `buf` at which the next record begins.
     pos: usize,
+    /// Present if repeated records are left out.
+    repeats: Option<Repeats>,
 }
 
 /// The next part of a file.
@@ -103,7 +106,20 @@ impl LogReader {
             buf: Vec::new(),
             base: 0,
             pos: 0,
+            repeats: None,
         })
+    }
+
+    /// Like [`LogReader::open`], but leaves out the records that a Java follower has logged a second time.
+    pub fn without_repeats(disk: &dyn Disk, path: &Path) -> Result<Self, DiskError> {
+        let repeats = Some(Repeats::default());
+        Self::open(disk, path).map(|reader| Self { repeats, ..reader })
+    }
+
+    /// Returns the last transaction before repeats that went on with another one before they had reached it. The second
+    /// leader did not have that transaction.
+    pub(crate) fn abandoned(&self) -> Option<Zxid> {
+        self.repeats.as_ref()?.abandoned
     }
 
     /// The file.
@@ -137,30 +153,33 @@ impl LogReader {
         {
             return Ok(Step::End(ending));
         }
-        let flaw = match self.fill(PREFIX)? {
-            false => match self.rest_is_zeros()? {
-                true => None,
-                false => Some(Flaw::CutShort),
-            },
-            true => match self.frame()? {
-                Ok((zxid, len)) => {
-                    let offset = self.offset();
-                    let start = self.pos + PREFIX;
-                    self.pos += len + FRAME;
-                    return Ok(Step::Record(LogRecord {
-                        offset,
-                        end: self.offset(),
-                        zxid,
-                        entry: self.buf.get(start..start + len).unwrap_or_default(),
-                    }));
-                }
-                Err(flaw) => flaw,
-            },
+        let flaw = loop {
+            if !self.fill(PREFIX)? {
+                break (!self.rest_is_zeros()?).then_some(Flaw::CutShort);
+            }
+            let (zxid, len) = match self.frame()? {
+                Ok(frame) => frame,
+                Err(flaw) => break flaw,
+            };
+            let (offset, start) = (self.offset(), self.pos + PREFIX);
+            self.pos += len + FRAME;
+            if !self
+                .repeats
+                .as_mut()
+                .is_some_and(|it| it.note(zxid, offset))
+            {
+                return Ok(Step::Record(LogRecord {
+                    offset,
+                    end: self.offset(),
+                    zxid,
+                    entry: self.buf.get(start..start + len).unwrap_or_default(),
+                }));
+            }
         };
-        Ok(Step::End(Ending {
-            offset: self.offset(),
-            flaw,
-        }))
+        // Repeats at the end do not count, so that the file's records end with the highest zxid.
+        let repeats = self.repeats.as_ref().and_then(Repeats::start);
+        let offset = repeats.unwrap_or(self.offset());
+        Ok(Step::End(Ending { offset, flaw }))
     }
 
     /// For tools: returns the record here although its checksum is wrong, if its length and end

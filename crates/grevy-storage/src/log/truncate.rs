@@ -249,6 +249,6 @@ impl Log {
 
     fn reader(&self, file: Zxid) -> Result<LogReader, DiskError> {
         let path = self.dir.join(names::log(file));
-        LogReader::open(&*self.disk, &path)
+        LogReader::without_repeats(&*self.disk, &path)
     }
 }

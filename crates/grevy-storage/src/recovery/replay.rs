@@ -68,7 +68,7 @@ pub(super) struct Replayed {
     pub(super) apart: Vec<Zxid>,
     /// The names of those that were read under another name than theirs.
     pub(super) strays: BTreeMap<Zxid, String>,
-    /// Whether the last of these may hold transactions that a leader had removed.
+    /// Whether the last of these, or a log with repeats, may hold transactions that a leader had removed.
     pub(super) is_doubtful: bool,
     /// Whether transactions were missing between the snapshot and the log.
     pub(super) has_skipped: bool,
@@ -122,7 +122,7 @@ impl Logs<'_> {
         let mut replayed = logs.replay_files(base, visitor).map_err(link_to_nowhere)?;
         let is_read = |file: &Zxid| replayed.files.iter().any(|read| read.end.file == *file);
         plan.strays.retain(|file, _| is_read(file));
-        replayed.is_doubtful = plan.is_doubtful && !plan.strays.is_empty();
+        replayed.is_doubtful |= plan.is_doubtful && !plan.strays.is_empty();
         replayed.strays = plan.strays;
         Ok(replayed)
     }
@@ -146,6 +146,7 @@ impl Logs<'_> {
             counted_into: None,
             skips_to: self.skips_to,
             has_skipped: false,
+            is_doubtful: false,
         };
         for &file in &removable {
             let path = self.path(file);
@@ -188,7 +189,7 @@ impl Logs<'_> {
             removable,
             apart,
             strays: BTreeMap::new(),
-            is_doubtful: false,
+            is_doubtful: run.is_doubtful,
             has_skipped: run.has_skipped,
             notes,
         })
@@ -318,6 +319,7 @@ impl Logs<'_> {
                         });
                     }
                     at = end;
+                    run.is_doubtful |= reader.abandoned().is_some_and(|it| it > run.base);
                 }
                 Step::End(ending) => break ending,
             }
@@ -511,7 +513,7 @@ impl Logs<'_> {
     }
 
     fn reader(&self, file: Zxid) -> Result<LogReader, DiskError> {
-        LogReader::open(self.disk, &self.path(file))
+        LogReader::without_repeats(self.disk, &self.path(file))
     }
 
     fn path(&self, file: Zxid) -> PathBuf {
@@ -564,6 +566,8 @@ struct Run<'a> {
     counted_into: Option<Epoch>,
     skips_to: Option<Zxid>,
     has_skipped: bool,
+    /// Whether transactions were replayed that a later leader did not have.
+    is_doubtful: bool,
 }
 
 impl Run<'_> {

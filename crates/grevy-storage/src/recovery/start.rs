@@ -5,7 +5,7 @@ use super::repair::{rename_strays, repair};
 use super::survey::{Recovery, Survey, Trust};
 use super::{Note, Recover, Recovered, RecoveryError, Start, strays};
 use crate::disk::{DiskError, OpenMode};
-use crate::epochs::{self, EpochFile, Epochs};
+use crate::epochs::{self, EpochFile, Epochs, Stored};
 use crate::log::{Log, Resume};
 use crate::mark::{self, End, MARK_FILE, MarkFound};
 use crate::{apart, incomplete, inherited, names, own_logs, snapshot};
@@ -212,6 +212,11 @@ impl Recovery<'_> {
             });
         }
         self.check_log_not_elsewhere(survey, last)?;
+        // An emptied Java member writes an empty snapshot and its promise before it has the leader's state.
+        let by_java = |stored: Option<Stored>| stored.filter(|it| it.marked.is_none());
+        let has_promised = by_java(survey.accepted).is_some_and(|it| it.epoch > Epoch(0));
+        let has_joined = survey.current.is_some_and(|it| it.epoch > Epoch(0));
+        survey.incomplete |= last == Zxid::ZERO && has_promised && !has_joined && !self.initialize;
         let marked = survey.mark.filter(|_| !survey.java_since());
         let marked = marked.map(|mark| (mark.zxid, mark_file));
         // A damaged snapshot comes first, because the refusal must name the file to put back.

@@ -156,7 +156,7 @@ impl Logs<'_> {
     /// Reads a log to its end. Returns `None` if there is no record, or an intact one behind damage:
     /// somebody may have moved such a file out of the way.
     fn extent(&self, name: &str, behind: Zxid) -> Result<Option<Extent>, DiskError> {
-        let mut reader = match LogReader::open(self.disk, &self.dir.join(name)) {
+        let mut reader = match LogReader::without_repeats(self.disk, &self.dir.join(name)) {
             Err(error) if error.is_out_of_reach() => return Ok(None),
             reader => reader?,
         };

@@ -164,6 +164,61 @@ fn logs_of_java_servers() {
     }
 }
 
+/// The directory of a Java member in epoch 2, whose only log has these runs of transactions: epoch, first and last counter.
+fn java_member(runs: &[(u32, u32, u32)]) -> MemDisk {
+    let of_run = |&(epoch, from, to)| (from..=to).map(move |counter| z(epoch, counter));
+    let disk = java(&[("log.100000001", java_log(runs.iter().flat_map(of_run), 100))]);
+    for name in ["acceptedEpoch", "currentEpoch"] {
+        disk.put(path(name), b"2");
+    }
+    disk
+}
+
+/// A Java follower that loses its leader before UPTODATE gets the same transactions again, and logs them again.
+#[test]
+fn transactions_that_a_java_member_has_logged_twice_count_once() {
+    for (runs, last, count) in [
+        (&[(1, 1, 4), (1, 3, 6), (2, 1, 2)][..], z(2, 2), 8),
+        (&[(1, 1, 4), (1, 3, 4), (1, 3, 4), (2, 1, 1)], z(2, 1), 5),
+        (&[(1, 1, 4), (2, 1, 1), (1, 4, 4), (2, 1, 2)], z(2, 2), 6),
+        (&[(1, 1, 6), (1, 3, 4)], z(1, 6), 6),
+    ] {
+        let disk = java_member(runs);
+        for added in 0..3_u32 {
+            let (mut opened, model) = open_with(&disk, member()).unwrap();
+            let last = Zxid(last.0 + i64::from(added));
+            let found = (model.last(), opened.recovered.txns);
+            assert_eq!(found, (last, count + u64::from(added)), "{runs:?}");
+            assert!(!opened.recovered.is_incomplete, "{runs:?}");
+            append(&mut opened.log, [last.next()]);
+            opened.log.close().unwrap();
+        }
+    }
+}
+
+/// The second leader did not have 1.5 and 1.6, so only a leader's snapshot can put the state right.
+#[test]
+fn a_java_member_doubts_transactions_that_were_not_logged_again() {
+    let disk = java_member(&[(1, 1, 6), (1, 3, 4), (2, 1, 2)]);
+    let (opened, model) = open_with(&disk, member()).unwrap();
+    assert_eq!(model.last(), z(2, 2));
+    assert!(opened.recovered.is_incomplete);
+}
+
+/// An emptied Java member writes a snapshot and its promise before it has the leader's state.
+#[test]
+fn a_java_member_with_nothing_but_a_promise_may_have_lost_its_history() {
+    for (promise, is_incomplete) in [(b"0", false), (b"7", true)] {
+        let disk = java(&[]);
+        disk.put(path("currentEpoch"), b"0");
+        disk.put(path("acceptedEpoch"), promise);
+        for _ in 0..2 {
+            let (opened, _) = open_with(&disk, member()).unwrap();
+            assert_eq!(opened.recovered.is_incomplete, is_incomplete);
+        }
+    }
+}
+
 /// The settings of a server that takes entries of up to so many bytes.
 fn up_to(max_entry: usize) -> OpenOptions {
     let mut options = options();

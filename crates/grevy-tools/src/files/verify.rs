@@ -322,7 +322,7 @@ fn check_log(
     last: &mut Option<Zxid>,
     longest: &mut (u64, usize),
 ) -> Result<Finding, Failure> {
-    let mut reader = LogReader::open(&RealDisk, file)?;
+    let mut reader = LogReader::without_repeats(&RealDisk, file)?;
     let mut txns = 0_u64;
     let path = file.to_owned();
     loop {

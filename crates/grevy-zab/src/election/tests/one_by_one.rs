@@ -71,3 +71,21 @@ fn followers_since_a_round_that_is_over_are_known() {
         assert_eq!(known, expected, "{steps:?}");
     }
 }
+
+/// A Java server that a reconfiguration has named leads without a round and an epoch. This server may have missed the naming.
+#[test]
+fn a_successor_is_joined_only_if_the_present_configuration_has_named_it() {
+    for (says, expected) in [
+        ("-1.0.2@-1", &["=-1.0.2@-1 by 1,2 elsewhere"] as &[_]),
+        ("-1.4.2@-1", &[]),
+    ] {
+        check(
+            start(2, VoterStatus::Normal),
+            &[
+                (Link(2, true), &[">2 1.5.1@1"]),
+                (At(300), &[">2 1.5.1@1"]),
+                (Says(2, Leading, says), expected),
+            ],
+        );
+    }
+}
