@@ -145,6 +145,32 @@ def test_uncommitted_writes_of_old_leader_are_removed(new_ensemble, network, dep
         ensemble.start(3)
 
 
+def test_server_starts_on_a_log_in_which_a_java_follower_has_repeated_transactions(new_ensemble, network):
+    """Older Java followers log a DIFF before UPTODATE, and apply it only afterwards."""
+    ensemble = new_ensemble("java 3.7.2", "own", "java", network=network, config={"initLimit": "60", "syncLimit": "30"})
+    ensemble.start_led_by(3)
+    client = open_session(ensemble.port(3))
+    create_many(client, "/before", 3)
+    ensemble.await_same()
+    ensemble.kill(1)
+    create_many(client, "/missed", 3)
+
+    def copies() -> int:
+        return sum("/missed-2" in str(txn.body) for txn in read_disk(ensemble[1].data, "").txns)
+
+    network.delay(2, (1, 3))
+    ensemble.spawn(1)
+    wait_until(lambda: copies() == 1, "server 1 has logged the DIFF", 60)
+    network.sever((1, 3))
+    network.heal()
+    wait_until(lambda: copies() == 2, "server 1 has logged the DIFF again", 60)
+    ensemble.replace(1, "own")
+    ensemble.start(1)
+    create_many(client, "/after", 3)
+    ensemble.await_same()
+    assert not ensemble.tree_differences()
+
+
 def test_client_of_a_new_java_leader_can_move_before_the_first_write(new_ensemble):
     ensemble = new_ensemble("grevy", "java", "grevy", config={"maxSessionTimeout": 120_000}).start_led_by(3)
     with Wire(ensemble.port(3)) as first:

@@ -6,10 +6,14 @@ import re
 import pytest
 from kazoo.exceptions import ConnectionLoss
 
-from harness import fourletter
+from harness import fourletter, records
+from harness.contents import open_session
+from harness.disks import Shim
 from harness.kazoos import kazoo
 from harness.trees import SUPER
 from harness.waiting import wait_until
+from harness.wire import Op
+from histories.disk import read_disk
 
 CONFIG = {"reconfigEnabled": "true", "standaloneEnabled": "false"}
 MIXES = {
@@ -113,6 +117,22 @@ def test_the_leader_leaves(ensemble):
         assert members(told.decode()) == {1: "participant", 2: "participant", 4: "observer"}
         client.create("/after")
         assert {"before", "after"} <= set(client.get_children("/"))
+
+
+def test_follower_with_a_busy_disk_joins_the_java_successor_of_a_java_leader(new_ensemble, tmp_path):
+    ensemble = new_ensemble("grevy", "java", "java", config=CONFIG | {"initLimit": "600"})
+    shim = Shim(tmp_path)
+    ensemble[1].environment = shim.environment
+    ensemble.start_led_by(3).await_serving()
+    writer = open_session(ensemble.port(3))
+    with kazoo(ensemble[2], auth_data=[("digest", SUPER.decode())]) as client:
+        shim.delay(1000)
+        client.reconfig_async(None, "3", None, -1)
+        logs = ensemble[1].data
+        wait_until(lambda: read_disk(logs, "").txns[-1].type == Op.RECONFIG, "server 1 has written the change")
+        # Server 2 acknowledges this write first, and therefore becomes the successor.
+        writer.send(Op.CREATE, records.create("/behind"))
+        assert ensemble.await_leader(among=[1, 2]) == 2
 
 
 @pytest.mark.parametrize("kinds", [("own", "own"), ("java", "own"), ("own", "java")], ids=" and ".join)

@@ -550,7 +550,8 @@ impl Election {
         let may_have_all = vote.epoch == own.epoch && (may_be_established || vote.zxid >= own.zxid);
         // A Java server that a reconfiguration has named leads without an election, and tells only that transaction.
         let is_named = (vote.round, vote.epoch) == (-1, -1)
-            && vote.zxid.0 == self.memberships.committed().version;
+            && vote.zxid.0 == self.memberships.committed().version
+            && own.epoch <= i64::from(vote.zxid.epoch().0);
         self.is_stalled
             && own.voter_status == VoterStatus::Normal
             && leader.is_some_and(|leader| leader.connected == Some(true))

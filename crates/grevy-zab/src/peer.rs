@@ -751,9 +751,19 @@ impl Peer {
         }
         // Until everything is on the disk, this server cannot tell others what it has.
         if matches!(&self.role, Role::Looking(_)) && self.voter_status == VoterStatus::Normal {
+            let (last, version) = (
+                self.common.history.last(),
+                self.common.members.committed().version,
+            );
+            // A Java leader goes on proposing behind the change, and its successor may lack these transactions.
+            let is_java = self.common.java_voters.contains(&leader);
             let vote = Vote {
                 leader,
-                zxid: self.common.history.last(),
+                zxid: if is_java {
+                    last.min(Zxid(version))
+                } else {
+                    last
+                },
                 round: self.round,
                 epoch: i64::from(self.common.epochs.current.0),
             };

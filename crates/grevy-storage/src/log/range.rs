@@ -217,10 +217,16 @@ fn try_walk(
                 return Ok(Walked::Short);
             }
             let (offset, zxid) = (record.offset, record.zxid);
+            if reader.abandoned() >= Some(after) {
+                return Ok(Walked::Broken);
+            }
             *bookmark = Some(Bookmark { file, offset, zxid });
             if zxid == until {
                 return Ok(Walked::Whole);
             }
+        }
+        if reader.abandoned() >= Some(after) {
+            return Ok(Walked::Broken);
         }
     }
     Ok(match anchored {

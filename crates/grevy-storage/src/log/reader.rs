@@ -116,8 +116,8 @@ impl LogReader {
         Self::open(disk, path).map(|reader| Self { repeats, ..reader })
     }
 
-    /// Returns the last transaction before repeats that went on with another one before they had reached it. The second
-    /// leader did not have that transaction.
+    /// Returns the highest transaction that the repeats behind it have not reached. The second leader may
+    /// not have had that transaction.
     pub(crate) fn abandoned(&self) -> Option<Zxid> {
         self.repeats.as_ref()?.abandoned
     }
@@ -177,7 +177,7 @@ impl LogReader {
             }
         };
         // Repeats at the end do not count, so that the file's records end with the highest zxid.
-        let repeats = self.repeats.as_ref().and_then(Repeats::start);
+        let repeats = self.repeats.as_mut().and_then(Repeats::end);
         let offset = repeats.unwrap_or(self.offset());
         Ok(Step::End(Ending { offset, flaw }))
     }

@@ -19,21 +19,23 @@ pub(super) struct Repeats {
 impl Repeats {
     /// Notes the record at `offset`. Returns whether the record is a repeat.
     pub fn note(&mut self, zxid: Zxid, offset: u64) -> bool {
-        let run = self.run.take();
         // A server that has never been a member has had no leader.
-        if zxid <= self.highest && zxid.epoch() > Epoch(0) {
-            self.run = Some((zxid, run.map_or(offset, |(_, start)| start)));
-            return true;
+        let is_repeat = zxid <= self.highest && zxid.epoch() > Epoch(0);
+        if is_repeat {
+            self.run = Some((zxid, self.run.map_or(offset, |(_, start)| start)));
+        } else {
+            self.end();
+            (self.run, self.highest) = (None, self.highest.max(zxid));
         }
-        if run.is_some_and(|(last, _)| last < self.highest) {
-            self.abandoned = Some(self.highest);
-        }
-        self.highest = self.highest.max(zxid);
-        false
+        is_repeat
     }
 
-    /// The offset at which the repeats begin, if the last record was one.
-    pub fn start(&self) -> Option<u64> {
-        self.run.map(|(_, start)| start)
+    /// Notes that no further repeat follows. Returns the offset at which the repeats begin, if the last record was one.
+    pub fn end(&mut self) -> Option<u64> {
+        let (last, start) = self.run?;
+        if last < self.highest {
+            self.abandoned = Some(self.highest);
+        }
+        Some(start)
     }
 }

@@ -84,6 +84,12 @@ impl Log {
                     return Ok(false);
                 }
             }
+            if reader
+                .abandoned()
+                .is_some_and(|last| from < last && last < to)
+            {
+                return Ok(false);
+            }
         }
         Ok(chain.last() == to)
     }

@@ -103,6 +103,13 @@ pub enum Note {
         /// Its new length.
         offset: u64,
     },
+    /// A Java follower has logged transactions a second time, but not all of them.
+    Abandoned {
+        /// The log.
+        path: PathBuf,
+        /// The last transaction that was not logged again.
+        last: Zxid,
+    },
     /// A file that an interrupted run left behind was removed.
     LeftoverRemoved {
         /// The file.
@@ -273,6 +280,7 @@ impl Note {
             | Self::Misnamed { path, .. }
             | Self::UnknownBegin { path }
             | Self::Skipped { path, .. }
+            | Self::Abandoned { path, .. }
             | Self::SnapshotAlone { path, .. } => (path, None),
             Self::TailCut { path, offset, .. }
             | Self::TornBeforeNext { path, offset, .. }
@@ -319,6 +327,12 @@ impl fmt::Display for Note {
             Self::CutByJava { path, offset } => write!(
                 f,
                 "a Java server has cut {} at offset {offset}",
+                path.display()
+            ),
+            Self::Abandoned { path, last } => write!(
+                f,
+                "{} has transactions up to {last} that the next leader may have dropped; they are applied, as by \
+                 ZooKeeper. A member takes its leader's data instead. If this server runs alone, prefer another member's files",
                 path.display()
             ),
             Self::LeftoverRemoved { path } => write!(f, "removed the leftover {}", path.display()),

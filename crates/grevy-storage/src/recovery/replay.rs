@@ -290,6 +290,7 @@ impl Logs<'_> {
             if let Known::Closed(end) = known
                 && at == end.offset
             {
+                notes.extend(run.doubt(&reader));
                 let cut = later.is_empty();
                 return Ok(run.through(file, at, at, cut));
             }
@@ -319,11 +320,11 @@ impl Logs<'_> {
                         });
                     }
                     at = end;
-                    run.is_doubtful |= reader.abandoned().is_some_and(|it| it > run.base);
                 }
                 Step::End(ending) => break ending,
             }
         };
+        notes.extend(run.doubt(&reader));
         let required = known.required().unwrap_or(0);
         // In a copy, a snapshot may contain what a log lacks.
         let is_covered = self.tolerance != Tolerance::None && known.zxid() <= run.base;
@@ -566,7 +567,7 @@ struct Run<'a> {
     counted_into: Option<Epoch>,
     skips_to: Option<Zxid>,
     has_skipped: bool,
-    /// Whether transactions were replayed that a later leader did not have.
+    /// Whether transactions were replayed that a later leader may not have had.
     is_doubtful: bool,
 }
 
@@ -596,6 +597,14 @@ impl Run<'_> {
         self.last = next;
         self.txns += 1;
         Ok(())
+    }
+
+    /// Returns a note if the file has brought transactions that a later leader may not have had.
+    fn doubt(&mut self, reader: &LogReader) -> Option<Note> {
+        let last = reader.abandoned().filter(|last| *last > self.base)?;
+        self.is_doubtful = true;
+        let path = reader.path().into();
+        Some(Note::Abandoned { path, last })
     }
 
     /// Reports that the next file continues from `offset` of this one.

@@ -181,7 +181,7 @@ fn transactions_that_a_java_member_has_logged_twice_count_once() {
         (&[(1, 1, 4), (1, 3, 6), (2, 1, 2)][..], z(2, 2), 8),
         (&[(1, 1, 4), (1, 3, 4), (1, 3, 4), (2, 1, 1)], z(2, 1), 5),
         (&[(1, 1, 4), (2, 1, 1), (1, 4, 4), (2, 1, 2)], z(2, 2), 6),
-        (&[(1, 1, 6), (1, 3, 4)], z(1, 6), 6),
+        (&[(1, 1, 6), (1, 3, 6)], z(1, 6), 6),
     ] {
         let disk = java_member(runs);
         for added in 0..3_u32 {
@@ -199,10 +199,30 @@ fn transactions_that_a_java_member_has_logged_twice_count_once() {
 /// The second leader did not have 1.5 and 1.6, so only a leader's snapshot can put the state right.
 #[test]
 fn a_java_member_doubts_transactions_that_were_not_logged_again() {
-    let disk = java_member(&[(1, 1, 6), (1, 3, 4), (2, 1, 2)]);
-    let (opened, model) = open_with(&disk, member()).unwrap();
-    assert_eq!(model.last(), z(2, 2));
-    assert!(opened.recovered.is_incomplete);
+    let runs = [(1, 1, 6), (1, 3, 4), (2, 1, 2)];
+    for (runs, last) in [(&runs[..], z(2, 2)), (&runs[..2], z(1, 6))] {
+        let disk = java_member(runs);
+        let (opened, model) = open_with(&disk, member()).unwrap();
+        assert_eq!(model.last(), last);
+        let is_told = |note: &Note| matches!(note, Note::Abandoned { .. });
+        assert!(opened.recovered.notes.iter().any(is_told));
+        drop(opened);
+        let (opened, _) = open_with(&disk, member()).unwrap();
+        assert!(opened.recovered.is_incomplete);
+    }
+}
+
+#[test]
+fn a_log_with_repeats_is_sent_to_a_learner_only_if_they_are_complete() {
+    for (repeated, after, expected) in [(6, 4, Some(4)), (4, 4, None), (4, 6, None)] {
+        let disk = java_member(&[(1, 1, 6), (1, 3, repeated), (2, 1, 2)]);
+        let (opened, _) = open_with(&disk, member()).unwrap();
+        let read = opened
+            .store
+            .read_log(z(1, after), z(2, 2), u64::MAX)
+            .unwrap();
+        assert_eq!(read.map(|entries| entries.len()), expected);
+    }
 }
 
 /// An emptied Java member writes a snapshot and its promise before it has the leader's state.

@@ -75,15 +75,25 @@ fn followers_since_a_round_that_is_over_are_known() {
 /// A Java server that a reconfiguration has named leads without a round and an epoch. This server may have missed the naming.
 #[test]
 fn a_successor_is_joined_only_if_the_present_configuration_has_named_it() {
-    for (says, expected) in [
-        ("-1.0.2@-1", &["=-1.0.2@-1 by 1,2 elsewhere"] as &[_]),
-        ("-1.4.2@-1", &[]),
+    // The configuration has the version 0, which is of epoch 0.
+    let joined: &[_] = &["=-1.0.2@-1 by 1,2 elsewhere"];
+    for (epoch, says, expected) in [
+        (0, "-1.0.2@-1", joined),
+        (0, "-1.4.2@-1", &[]),
+        (1, "-1.0.2@-1", &[]),
     ] {
+        let candidate = Candidate {
+            id: ServerId(1),
+            zxid: Zxid(5),
+            epoch,
+            voter_status: VoterStatus::Normal,
+        };
+        let own = alloc::format!(">2 {epoch}.5.1@1");
         check(
-            start(2, VoterStatus::Normal),
+            Election::start(at(0), candidate, members(2), 0, CONFIG),
             &[
-                (Link(2, true), &[">2 1.5.1@1"]),
-                (At(300), &[">2 1.5.1@1"]),
+                (Link(2, true), &[&own]),
+                (At(300), &[&own]),
                 (Says(2, Leading, says), expected),
             ],
         );
