@@ -147,7 +147,7 @@ def test_uncommitted_writes_of_old_leader_are_removed(new_ensemble, network, dep
 
 def test_server_starts_on_a_log_in_which_a_java_follower_has_repeated_transactions(new_ensemble, network):
     """Older Java followers log a DIFF before UPTODATE, and apply it only afterwards."""
-    ensemble = new_ensemble("java 3.7.2", "own", "java", network=network, config={"initLimit": "60", "syncLimit": "30"})
+    ensemble = new_ensemble("java 3.7.2", "own", "java", network=network, config={"initLimit": "60"})
     ensemble.start_led_by(3)
     client = open_session(ensemble.port(3))
     create_many(client, "/before", 3)
@@ -161,7 +161,9 @@ def test_server_starts_on_a_log_in_which_a_java_follower_has_repeated_transactio
     network.delay(2, (1, 3))
     ensemble.spawn(1)
     wait_until(lambda: copies() == 1, "server 1 has logged the DIFF", 60)
-    network.sever((1, 3))
+    # After a reset, a failed acknowledgement could make the follower load its log again.
+    network.cut((1, 3))
+    ensemble.await_log(1, "Read timed out")
     network.heal()
     wait_until(lambda: copies() == 2, "server 1 has logged the DIFF again", 60)
     ensemble.replace(1, "own")
