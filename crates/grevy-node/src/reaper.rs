@@ -153,6 +153,9 @@ impl Node {
             return;
         }
         for path in self.reaper.step(now, tree, events) {
+            if !self.pending.keeps(tree, &path) {
+                continue;
+            }
             let delete = Request::own(SessionId::NONE, OpCode::DeleteContainer, path.to_bytes());
             self.decide(now, tree, Asker::Node, &delete);
             self.reaper.proposed = self.queued;

@@ -18,13 +18,7 @@ fn with_containers(config: NodeConfig) -> World {
     let (client, _) = world.connect_for(Duration::from_secs(40));
     for number in 0..CONTAINERS {
         let path = format!("/{number:03}");
-        let container = Create {
-            path: path.as_str().into(),
-            data: None,
-            acl: vec![Acl::OPEN],
-            flags: 4,
-        };
-        world.send(client, OpCode::CreateContainer, &container);
+        create_container(&mut world, client, &path);
         let child = format!("{path}/child");
         world.create(client, &child, 0);
         if number > 0 {
@@ -34,6 +28,16 @@ fn with_containers(config: NodeConfig) -> World {
     world.sync();
     assert_eq!(containers(&world), CONTAINERS);
     world
+}
+
+fn create_container(world: &mut World, client: ClientId, path: &str) {
+    let container = Create {
+        path: path.into(),
+        data: None,
+        acl: vec![Acl::OPEN],
+        flags: 4,
+    };
+    world.send(client, OpCode::CreateContainer, &container);
 }
 
 fn create_brief(world: &mut World, client: ClientId, path: &str) {
@@ -57,19 +61,26 @@ fn abandoned_containers_are_deleted_in_several_calls() {
 }
 
 #[test]
+fn a_container_that_is_being_created_anew_stays() {
+    let mut world = with_containers(NodeConfig::default());
+    world.advance(Duration::from_secs(59));
+    let (client, _) = world.connect();
+    world.delete(client, "/001");
+    create_container(&mut world, client, "/001");
+    world.expire(Duration::from_secs(1));
+    world.advance(Duration::from_secs(1));
+    assert!(world.tree.get("/001").is_some());
+    assert_eq!(containers(&world), 2);
+}
+
+#[test]
 fn containers_with_very_long_paths_are_deleted_one_at_a_time() {
     let mut world = World::new();
     let (client, _) = world.connect();
     for name in ["a", "b"] {
         let path = format!("/{}", name.repeat(100_000));
-        let (acl, child) = (vec![Acl::OPEN], format!("{path}/child"));
-        let container = Create {
-            path: path.into(),
-            data: None,
-            acl,
-            flags: 4,
-        };
-        world.send(client, OpCode::CreateContainer, &container);
+        let child = format!("{path}/child");
+        create_container(&mut world, client, &path);
         world.create(client, &child, 0);
         world.delete(client, &child);
         world.sync();

@@ -241,6 +241,13 @@ impl Pending {
         }
     }
 
+    /// Whether the proposed transactions leave the tree's znode at `path` in place. A successor with the same path does not count.
+    pub fn keeps(&self, tree: &Tree, path: &str) -> bool {
+        let proposed = self.look(tree, Hashed::new(tree, path));
+        let both = proposed.zip(tree.get(path));
+        both.is_some_and(|(proposed, applied)| proposed.stat().czxid == applied.persisted().czxid)
+    }
+
     /// Makes room for so many further records, and for some of other writes. Growing at the adoption of a draft would stop those.
     pub(super) fn reserve(&mut self, records: usize) {
         self.records.reserve(records + KEPT / 16);
