@@ -1,6 +1,6 @@
 //! The pace of busy writers while a follower lags behind the quorum.
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, create_record};
 use crate::reconfiguration::leave;
 use crate::turns::{OBSERVER, crowd, open, started};
 use grevy_node::ClientId;
@@ -88,6 +88,30 @@ fn servers_slow_down_until_a_follower_has_caught_up() {
     assert_eq!([0, 300].map(|ms| busy.slowed_after(ms)), [3, 3]);
     busy.cluster.behind.clear();
     assert_eq!(busy.slowed_after(50), 0);
+}
+
+#[test]
+fn containers_are_deleted_slowly_while_a_follower_lags() {
+    for (lags, expected) in [(false, 0..=0), (true, 16..=18)] {
+        let mut busy = Busy::new(|cluster| {
+            cluster.configure(|config| {
+                config.reap_interval = Duration::from_millis(100);
+                config.reap_never_used = Duration::from_millis(1);
+                config.reap_per_minute = u32::MAX;
+            });
+        });
+        let paths: Vec<_> = (0..20).map(|number| format!("/{number}")).collect();
+        for path in &paths {
+            let (op, record) = (OpCode::CreateContainer, create_record(path, 4));
+            busy.cluster.request(busy.leader, busy.writer, op, &record);
+        }
+        busy.cluster.behind.extend(lags.then_some(busy.follower));
+        busy.write(11);
+        busy.slowed_after(450);
+        let exists = |path: &&String| busy.cluster.exists(busy.leader, path);
+        let left = paths.iter().filter(exists).count();
+        assert!(expected.contains(&left), "{left} are left");
+    }
 }
 
 #[test]
