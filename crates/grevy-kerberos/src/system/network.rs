@@ -16,7 +16,7 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs, UdpSocket};
 use std::time::Instant;
 
-/// Time for all requests of one ticket, not counting lookups of names.
+/// Time for all requests of one ticket, not counting lookups of names. A KDC that has answered always gets one try for the next request.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Time that a KDC has for its answer, before the next one is asked. Doubles with each round, up to
@@ -31,6 +31,9 @@ const MAX_ANSWER: usize = 1 << 20;
 
 /// The code of a KDC whose answer does not fit into a datagram.
 const TOO_LONG: i64 = 52;
+
+/// The code of a KDC that cannot serve at present, for example without its database. Another KDC may.
+const UNAVAILABLE: i64 = 29;
 
 /// The KDCs in `krb5.conf`, until a deadline.
 pub struct Network<'a> {
@@ -126,17 +129,18 @@ impl Kdcs for Network<'_> {
                         true => ask_by_udp(*address, request, limit),
                         false => ask_by_tcp(*address, request, limit),
                     };
-                    let is_cut = |answer: &Vec<u8>| {
-                        Failure::read(answer).is_ok_and(|failure| failure.code == TOO_LONG)
-                    };
                     let answer = match answer {
-                        Ok(answer) if by_udp && is_cut(&answer) => {
+                        Ok(answer) if by_udp && is_failure(&answer, TOO_LONG) => {
                             ask_by_tcp(*address, request, self.deadline)
                         }
                         answer => answer,
                     };
                     match answer {
+                        Ok(answer) if is_failure(&answer, UNAVAILABLE) => {
+                            *failure = format!("{kdc}: says that it is unavailable");
+                        }
                         Ok(answer) => {
+                            self.deadline = self.deadline.max(Instant::now() + wait);
                             addresses.rotate_left(address_index);
                             kdcs.rotate_left(kdc_index);
                             (route.by_udp, route.wait) = (by_udp, wait);
@@ -158,6 +162,10 @@ impl Kdcs for Network<'_> {
             wait = (wait * 2).min(PATIENCE);
         }
     }
+}
+
+fn is_failure(answer: &[u8], code: i64) -> bool {
+    Failure::read(answer).is_ok_and(|failure| failure.code == code)
 }
 
 fn describe(error: &io::Error) -> String {
@@ -244,6 +252,18 @@ mod tests {
         }
         assert_eq!(LOOKUPS.load(SeqCst), 1);
         assert!(network.deadline > deadline);
+    }
+
+    #[test]
+    fn an_answer_leaves_the_next_request_time_for_one_try() {
+        let conf = Conf::default();
+        let mut network = Network::new(&conf);
+        network.look_up = |_| Ok(vec![testing::listen(testing::Kdc::new("EX", now()))?]);
+        network.ask("EX", b"request").expect("an answer");
+        let (start, slow) = (Instant::now(), PATIENCE * 2);
+        network.routes.get_mut("EX").expect("a route").wait = slow;
+        network.ask("EX", b"request").expect("an answer");
+        assert!(network.deadline >= start + slow);
     }
 
     /// The system refuses this address at once: it belongs to an interface, which is not named.

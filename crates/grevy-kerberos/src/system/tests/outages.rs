@@ -67,6 +67,32 @@ fn a_silent_kdc_is_asked_once_for_several_tickets() {
     assert_eq!(count_datagrams(&silent), 1);
 }
 
+/// Starts a KDC that cannot reach its database, and says so by TCP.
+fn unavailable() -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let answer = |_: &[u8]| Some(Kdc::new("EX", now()).failure(29, &[]));
+    std::thread::spawn(move || serve_tcp(&listener, answer));
+    address
+}
+
+#[test]
+fn the_next_kdc_is_asked_if_one_says_that_it_is_unavailable() {
+    let live = Mock::start(usize::MAX);
+    let mut conf = conf(&format!("{} {}", unavailable(), live.address));
+    conf.udp_limit = 0;
+    keeper(conf).ticket(&service("zk")).unwrap();
+}
+
+#[test]
+fn an_unavailable_kdc_does_not_count_as_refusing_the_client() {
+    let mut conf = conf(&unavailable().to_string());
+    conf.udp_limit = 0;
+    let error = keeper(conf).ticket(&service("zk")).unwrap_err();
+    assert!(!error.refuses_client());
+    assert!(error.to_string().contains("unavailable"), "{error}");
+}
+
 #[test]
 fn a_kdc_that_drops_datagrams_gets_one_for_a_ticket() {
     // Another program may have the same port for UDP.
