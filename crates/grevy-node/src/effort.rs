@@ -1,15 +1,17 @@
 //! Tells by a write's record whether deciding and applying it takes long. Data costs little, because it is
 //! only copied. Parts of a multi, entries of an access control list and paths are looked at one by one.
 
+mod named;
+
 use crate::auth;
-use crate::request::{Request, named_path};
+use crate::request::Request;
 use alloc::string::String;
 use alloc::vec::Vec;
 use grevy_proto::dialect::{Part, alone, decode_parts};
-use grevy_proto::multi::{MultiOp, MultiOps};
 use grevy_proto::txn::TxnHeader;
 use grevy_proto::{Decode as _, Id, OpCode, Reader, SessionId};
 use grevy_tree::{ChangeKind, Tree, WatchTable};
+use named::Named;
 
 /// A write takes long from this effort on.
 pub const LONG: usize = 64 << 10;
@@ -72,6 +74,7 @@ pub fn weight(op: OpCode, record: &[u8], more: usize) -> usize {
 pub(crate) fn of_events(
     op: OpCode,
     record: &[u8],
+    tree: &Tree,
     watches: &mut WatchTable,
     weighing: Weighing,
 ) -> u32 {
@@ -79,35 +82,18 @@ pub(crate) fn of_events(
     if !has_lasting && !watches.may_have_crowd() {
         return 0;
     }
-    let mut of_change = |kind, path: &str| {
-        let lasting = if has_lasting {
-            watches.lasting_for(kind, path)
-        } else {
-            0
+    let weight = named::sum(op, record, |change| {
+        let Named { kind, path, .. } = change;
+        let lasting = match has_lasting {
+            true => watches.lasting_for(kind, path) * (1 + change.descendants(tree)),
+            false => 0,
         };
         let above = match kind {
             ChangeKind::DataChanged => 0,
             ChangeKind::Created | ChangeKind::Deleted => weighing.events_above(path, watches),
         };
-        (lasting + watches.crowd_for(kind, path) + above) * (EVENT + path.len())
-    };
-    let mut of_single = |kind| single_path(op, record).map_or(0, |path| of_change(kind, path));
-    let weight = match op {
-        OpCode::SetData => of_single(ChangeKind::DataChanged),
-        OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => {
-            of_single(ChangeKind::Created)
-        }
-        OpCode::Delete | OpCode::DeleteContainer => of_single(ChangeKind::Deleted),
-        OpCode::Multi if record.len() < LONG => sum_of_parts(record, |part| match part {
-            MultiOp::SetData(_) => of_change(ChangeKind::DataChanged, part.path()),
-            MultiOp::Create(..) | MultiOp::CreateTtl(_) => {
-                of_change(ChangeKind::Created, part.path())
-            }
-            MultiOp::Delete(_) => of_change(ChangeKind::Deleted, part.path()),
-            MultiOp::Check(_) | MultiOp::Read(..) => 0,
-        }),
-        _ => 0,
-    };
+        (lasting + watches.crowd_for(kind, path) + above).saturating_mul(EVENT + path.len())
+    });
     u32::try_from(weight).map_or(MOST_UNNAMED, |weight| weight.min(MOST_UNNAMED))
 }
 
@@ -129,28 +115,13 @@ impl Weighing {
     }
 }
 
-/// Sums up a measure for the parts of a multi, as far as these can be decoded.
-fn sum_of_parts(record: &[u8], measure: impl FnMut(MultiOp<'_>) -> usize) -> usize {
-    let mut reader = Reader::new(record);
-    let parts = MultiOps::new(&mut reader).map_while(Result::ok);
-    parts.map(measure).sum()
-}
-
 /// Returns the [`weight`] of the data that a write's deletions free. Long writes are not searched.
 #[inline]
 pub(crate) fn of_freed(op: OpCode, record: &[u8], tree: &Tree) -> usize {
     if tree.longest_data() < MUCH_DATA {
         return 0;
     }
-    let of_path = |path: &str| tree.at_most(path, |znode| znode.data_len());
-    let bytes = match op {
-        OpCode::Delete | OpCode::DeleteContainer => single_path(op, record).map_or(0, of_path),
-        OpCode::Multi if record.len() < LONG => sum_of_parts(record, |part| match part {
-            MultiOp::Delete(_) => of_path(part.path()),
-            _ => 0,
-        }),
-        _ => 0,
-    };
+    let bytes = named::sum(op, record, |change| change.freed(tree));
     bytes.min(MOST_UNNAMED as usize)
 }
 
@@ -163,10 +134,6 @@ pub(crate) fn freed_by_end(session: SessionId, tree: &Tree) -> usize {
     let sample = tree.sample_of_ephemerals(session, step);
     let bytes: usize = sample.map(|it| it.data_len()).sum();
     bytes.saturating_mul(step)
-}
-
-fn single_path(op: OpCode, record: &[u8]) -> Option<&str> {
-    named_path(op, record).and_then(|path| str::from_utf8(path).ok())
 }
 
 /// Estimates the number of events that the decided deletion of a znode causes for persistent and recursive watches, and for crowds of others.

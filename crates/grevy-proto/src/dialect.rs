@@ -191,24 +191,30 @@ impl Part<'_> {
 /// # Errors
 /// If a part is malformed, or may not be in a multi.
 pub fn decode_parts<'a>(reader: &mut Reader<'a>) -> Result<Vec<Part<'a>>, DecodeError> {
-    let mut parts = Vec::new();
-    loop {
-        let header = MultiHeader::decode(reader)?;
-        if header.done {
-            return Ok(parts);
-        }
-        parts.push(match OpCode::from_wire(header.op) {
-            Some(OpCode::CheckNotExists) => Part::CheckNotExists(Decode::decode(reader)?),
-            Some(OpCode::CreateIfNotExists) => Part::CreateIfNotExists(Decode::decode(reader)?),
-            Some(OpCode::RemoveRecursive) => Part::RemoveRecursive(Decode::decode(reader)?),
-            Some(OpCode::CheckStat) => Part::CheckStat(Decode::decode(reader)?),
-            Some(OpCode::TryRemove) => Part::TryRemove(Decode::decode(reader)?),
-            _ => match decode_op(header.op, reader)? {
-                MultiOp::Read(..) => return Err(DecodeError::UnknownValue(header.op)),
-                op => Part::Usual(op),
-            },
-        });
+    core::iter::from_fn(|| decode_part(reader).transpose()).collect()
+}
+
+/// Decodes the next part of a multi in the dialect; `None` at the end.
+///
+/// # Errors
+/// If the part is malformed, or may not be in a multi.
+#[inline]
+pub fn decode_part<'a>(reader: &mut Reader<'a>) -> Result<Option<Part<'a>>, DecodeError> {
+    let header = MultiHeader::decode(reader)?;
+    if header.done {
+        return Ok(None);
     }
+    Ok(Some(match OpCode::from_wire(header.op) {
+        Some(OpCode::CheckNotExists) => Part::CheckNotExists(Decode::decode(reader)?),
+        Some(OpCode::CreateIfNotExists) => Part::CreateIfNotExists(Decode::decode(reader)?),
+        Some(OpCode::RemoveRecursive) => Part::RemoveRecursive(Decode::decode(reader)?),
+        Some(OpCode::CheckStat) => Part::CheckStat(Decode::decode(reader)?),
+        Some(OpCode::TryRemove) => Part::TryRemove(Decode::decode(reader)?),
+        _ => match decode_op(header.op, reader)? {
+            MultiOp::Read(..) => return Err(DecodeError::UnknownValue(header.op)),
+            op => Part::Usual(op),
+        },
+    }))
 }
 
 /// Returns a request as the only part of a multi.

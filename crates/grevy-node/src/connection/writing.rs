@@ -50,7 +50,7 @@ impl Connection {
             writing.skips -= 1;
             return others;
         }
-        let weight = events_weight(op, record, view.watches, Weighing::Accepted);
+        let weight = events_weight(op, record, view, Weighing::Accepted);
         writing.skips = weight.map_or(SKIPPED, |_| 0);
         writing.last_weight = weight.unwrap_or(0);
         writing.last_weight as usize + others
@@ -81,7 +81,7 @@ impl Connection {
                 view.watches.with(of_end)
             }
             _ if op.is_change() => {
-                let events = events_weight(op, record, view.watches, weighing).unwrap_or(0);
+                let events = events_weight(op, record, view, weighing).unwrap_or(0);
                 events as usize + self.weight_besides_events(op, record, view.tree)
             }
             _ => 0,
@@ -125,11 +125,11 @@ impl Connection {
 fn events_weight(
     op: OpCode,
     record: &[u8],
-    watches: &impl Watches,
+    view: View<'_, impl Watches>,
     weighing: Weighing,
 ) -> Option<u32> {
-    watches.with(|table| {
-        let weight = effort::of_events(op, record, table, weighing);
+    view.watches.with(|table| {
+        let weight = effort::of_events(op, record, view.tree, table, weighing);
         (weight > 0 || table.lasting_count() >= effort::FEW_WATCHES).then_some(weight)
     })
 }

@@ -2,6 +2,7 @@
 
 use super::*;
 use grevy_node::audit::Answered;
+use grevy_proto::request::WatchOf;
 
 fn creation(path: &str, flags: i32) -> Create<'_> {
     Create {
@@ -523,5 +524,63 @@ fn random_writes_agree_with_a_simple_model() {
             );
         }
         assert_log_is_zookeepers(&world);
+    }
+}
+
+/// Returns the weight of a write that is sent alone, or in a multi behind a check of the dialect.
+fn weight_of(
+    (world, client): (&mut World, ClientId),
+    is_in_multi: bool,
+    op: OpCode,
+    record: &impl Encode,
+) -> usize {
+    let check = Parts::default().and(OpCode::CheckNotExists, &deletion("/none", -1));
+    match is_in_multi {
+        true => world.send(client, OpCode::Multi, &check.and(op, record)),
+        false => world.send(client, op, record),
+    };
+    let weight = world.weight_under_way(client);
+    world.sync();
+    weight
+}
+
+#[test]
+fn deletions_weigh_as_much_as_the_data_that_they_free() {
+    for is_in_multi in [false, true] {
+        let (mut world, client) = world();
+        let paths = ["/a", "/b", "/c", "/c/1", "/c/2"];
+        create(&mut world, &paths);
+        for path in paths {
+            world.set(client, path, &vec![7; 500_000]);
+            world.sync();
+            world.frames(client);
+        }
+        let mut weigh = |op, record: Delete<'_>| {
+            weight_of((&mut world, client), is_in_multi, op, &record) / 500_000
+        };
+        assert_eq!(weigh(OpCode::TryRemove, deletion("/a", -1)), 1);
+        assert_eq!(weigh(OpCode::Delete, deletion("/b", -1)), 1);
+        let (op, all) = (OpCode::RemoveRecursive, all_of("/c", 10));
+        let weight = weight_of((&mut world, client), is_in_multi, op, &all);
+        assert_eq!(weight / 500_000, 3);
+    }
+}
+
+#[test]
+fn writes_weigh_as_much_as_their_events() {
+    for is_in_multi in [false, true] {
+        let (mut world, client) = world();
+        create(&mut world, &["/c", "/c/1", "/c/2"]);
+        for _ in 0..500 {
+            let (watcher, path) = (world.connect().0, "/".into());
+            world.send(watcher, OpCode::AddWatch, &WatchOf { path, kind: 1 });
+        }
+        let (at, op) = ((&mut world, client), OpCode::CreateIfNotExists);
+        let created = weight_of(at, is_in_multi, op, &creation("/a", 0));
+        let (at, op) = ((&mut world, client), OpCode::TryRemove);
+        let removed = weight_of(at, is_in_multi, op, &deletion("/a", -1));
+        let (at, op) = ((&mut world, client), OpCode::RemoveRecursive);
+        let all = weight_of(at, is_in_multi, op, &all_of("/c", 10));
+        assert_eq!([created, removed, all].map(|it| it / 500_000), [1, 1, 3]);
     }
 }
