@@ -1,11 +1,11 @@
 //! Something that this session holds as long as an ephemeral znode exists.
 
+use crate::held_znode::HeldZnode;
 use crate::parents::{child, ensure, ensure_persistent, parent};
 use crate::patience::{endless, patient};
 use crate::sequence::Layout;
 use grevy_client::{
-    Client, CreateOptions, Created, Error, ErrorCode, EventType, OneshotWatch, SessionState, Stat,
-    Zxid,
+    Client, CreateOptions, Created, Error, ErrorCode, OneshotWatch, SessionState, Zxid,
 };
 use std::pin::{Pin, pin};
 use std::sync::{Mutex, PoisonError};
@@ -160,39 +160,7 @@ impl Hold {
     /// # });
     /// ```
     pub async fn doubtful(&self) -> Doubt {
-        loop {
-            let state = self.client.state();
-            if state.is_over() {
-                return Doubt::SessionOver;
-            }
-            // A server that is cut off from its ensemble knows no more than the client.
-            if state != SessionState::Connected {
-                return Doubt::Disconnected;
-            }
-            let watched = tokio::select! {
-                biased;
-                watched = self.client.exists_and_watch(&self.path) => watched,
-                // Without a connection, the request would wait for the next one.
-                _ = self.client.state_other_than(state) => continue,
-            };
-            let watch = match watched {
-                Ok((Some(stat), watch)) if stat.czxid == self.token => watch,
-                Ok(_) => return Doubt::Deleted,
-                Err(error) if error.ends_session() => return Doubt::SessionOver,
-                Err(_) => return Doubt::Disconnected,
-            };
-            tokio::select! {
-                biased;
-                event = watch.changed() => match event {
-                    Ok(event) if event.kind == EventType::NodeDeleted => return Doubt::Deleted,
-                    Ok(_) => {}
-                    Err(error) if error.ends_session() => return Doubt::SessionOver,
-                    // Somebody removed the watch: look again, with another one.
-                    Err(_) => {}
-                },
-                _ = self.client.state_other_than(state) => {}
-            }
-        }
+        self.znode().doubtful().await
     }
 
     /// Waits until the hold is certainly lost, through all breaks of the connection. Somebody else
@@ -210,20 +178,7 @@ impl Hold {
     /// # });
     /// ```
     pub async fn lost(&self) -> Doubt {
-        loop {
-            match self.doubtful().await {
-                Doubt::Disconnected => {}
-                doubt => return doubt,
-            }
-            tokio::time::sleep(PAUSE).await;
-            let mut state = self.client.state();
-            while state != SessionState::Connected {
-                if state.is_over() {
-                    return Doubt::SessionOver;
-                }
-                state = self.client.state_other_than(state).await;
-            }
-        }
+        self.znode().lost().await
     }
 
     /// Returns whether the hold still exists, as the servers know it at some moment of this call. A
@@ -246,8 +201,9 @@ impl Hold {
     /// # });
     /// ```
     pub async fn verify(&self) -> Result<bool, Error> {
+        let znode = self.znode();
         let stat = loop {
-            match patient(&self.client, || self.look()).await {
+            match patient(&self.client, || znode.look()).await {
                 // The server has just been cut off from its ensemble.
                 Err(error) if error.is(ErrorCode::NotReadOnly) => {}
                 result => break result?,
@@ -256,17 +212,12 @@ impl Hold {
         Ok(stat.is_some_and(|stat| stat.czxid == self.token))
     }
 
-    /// Returns the znode's metadata, in a state that is not older than this call. Waits while the
-    /// server is read-only.
-    pub(crate) async fn look(&self) -> Result<Option<Stat>, Error> {
-        let mut state = self.client.state();
-        while state == SessionState::ConnectedReadOnly {
-            state = self.client.state_other_than(state).await;
+    pub(crate) fn znode(&self) -> HeldZnode {
+        HeldZnode {
+            client: self.client.clone(),
+            path: self.path.clone(),
+            token: self.token,
         }
-        let sync = self.client.sync(&self.path);
-        let exists = self.client.exists(&self.path);
-        sync.await?;
-        exists.await
     }
 
     /// Waits until somebody asks for the hold with [`revoke`]. The holder decides whether to give

@@ -16,6 +16,7 @@
 
 use crate::contest::Contest;
 use crate::hold::REVOKE;
+use crate::kept::Kept;
 use crate::parents::child;
 use crate::patience::patient;
 use crate::sequence::{Layout, contenders};
@@ -47,7 +48,11 @@ pub struct LeaderObserver {
     told: Option<Option<Leader>>,
     /// Watch for the next change; `None` if the leader has to be looked for.
     watch: Option<OneshotWatch>,
+    looking: Kept<Watched>,
 }
+
+/// The leader, if there is one, and a watch for the next change.
+type Watched = Result<(Option<Leader>, OneshotWatch), Error>;
 
 /// A leader, as an observer sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,6 +78,7 @@ impl LeaderObserver {
             contest,
             told: None,
             watch: None,
+            looking: Kept::none(),
         }
     }
 
@@ -101,7 +107,8 @@ impl LeaderObserver {
                 watch.wait().await?;
                 self.watch = None;
             }
-            let (leader, watch) = self.look().await?;
+            let begin = || look(self.contest.clone());
+            let (leader, watch) = self.looking.finish_or(begin).await?;
             self.watch = Some(watch);
             let leader = leader.map(|leader| self.as_told_before(leader));
             if self.told.as_ref() != Some(&leader) {
@@ -121,41 +128,41 @@ impl LeaderObserver {
             _ => leader,
         }
     }
+}
 
-    async fn look(&self) -> Result<(Option<Leader>, OneshotWatch), Error> {
-        let Contest { client, path, .. } = &self.contest;
-        loop {
-            let list = || client.get_children_and_watch(path);
-            let (names, watch) = match patient(client, list).await {
-                Ok((names, _, watch)) => (names, watch),
-                // Does not create the znode: an observer may lack the right to.
-                Err(error) if error.is(ErrorCode::NoNode) => {
-                    let exists = || client.exists_and_watch(path);
-                    match patient(client, exists).await? {
-                        (None, watch) => return Ok((None, watch)),
-                        (Some(_), _) => continue,
-                    }
+async fn look(contest: Contest) -> Watched {
+    let Contest { client, path, .. } = &contest;
+    loop {
+        let list = || client.get_children_and_watch(path);
+        let (names, watch) = match patient(client, list).await {
+            Ok((names, _, watch)) => (names, watch),
+            // Does not create the znode: an observer may lack the right to.
+            Err(error) if error.is(ErrorCode::NoNode) => {
+                let exists = || client.exists_and_watch(path);
+                match patient(client, exists).await? {
+                    (None, watch) => return Ok((None, watch)),
+                    (Some(_), _) => continue,
                 }
-                Err(error) => return Err(error),
-            };
-            let contenders = contenders(names, self.contest.markers);
-            let Some(first) = contenders.first() else {
-                return Ok((None, watch));
-            };
-            drop(watch);
-            let path = child(path, &first.name);
-            match patient(client, || client.get_data_and_watch(&path)).await {
-                Ok((data, stat, watch)) => {
-                    let leader = Leader {
-                        id: String::from_utf8_lossy(&data).into_owned(),
-                        path,
-                        token: stat.czxid,
-                    };
-                    return Ok((Some(leader), watch));
-                }
-                Err(error) if error.is(ErrorCode::NoNode) => {}
-                Err(error) => return Err(error),
             }
+            Err(error) => return Err(error),
+        };
+        let contenders = contenders(names, contest.markers);
+        let Some(first) = contenders.first() else {
+            return Ok((None, watch));
+        };
+        drop(watch);
+        let path = child(path, &first.name);
+        match patient(client, || client.get_data_and_watch(&path)).await {
+            Ok((data, stat, watch)) => {
+                let leader = Leader {
+                    id: String::from_utf8_lossy(&data).into_owned(),
+                    path,
+                    token: stat.czxid,
+                };
+                return Ok((Some(leader), watch));
+            }
+            Err(error) if error.is(ErrorCode::NoNode) => {}
+            Err(error) => return Err(error),
         }
     }
 }

@@ -11,6 +11,7 @@
 //!
 //! **Cost.** One read and one watch for each change that is seen.
 
+use crate::kept::Kept;
 use crate::patience::patient;
 use grevy_client::{Client, Error, ErrorCode, OneshotWatch, Stat};
 
@@ -38,7 +39,11 @@ pub struct NodeCache {
     current: Option<NodeData>,
     /// Watch for the next change; `None` if the znode has to be read again.
     watch: Option<OneshotWatch>,
+    reading: Kept<Watched>,
 }
+
+/// A znode, if it exists, and a watch for its next change.
+type Watched = Result<(Option<NodeData>, OneshotWatch), Error>;
 
 /// Data and metadata of a znode.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,6 +66,7 @@ impl NodeCache {
             path: path.to_owned(),
             current: None,
             watch: None,
+            reading: Kept::none(),
         };
         cache.read().await?;
         Ok(cache)
@@ -103,23 +109,28 @@ impl NodeCache {
 
     /// Reads the znode; returns whether it has changed.
     async fn read(&mut self) -> Result<bool, Error> {
-        let (new, watch) = loop {
-            let read = || self.client.get_data_and_watch(&self.path);
-            match patient(&self.client, read).await {
-                Ok((data, stat, watch)) => break (Some(NodeData { data, stat }), watch),
-                Err(error) if error.is(ErrorCode::NoNode) => {
-                    let exists = || self.client.exists_and_watch(&self.path);
-                    if let (None, watch) = patient(&self.client, exists).await? {
-                        break (None, watch);
-                    }
-                }
-                Err(error) => return Err(error),
-            }
-        };
+        let begin = || read_and_watch(self.client.clone(), self.path.clone());
+        let (new, watch) = self.reading.finish_or(begin).await?;
         self.watch = Some(watch);
         let is_new = !is_same(self.current.as_ref(), new.as_ref());
         self.current = new;
         Ok(is_new)
+    }
+}
+
+async fn read_and_watch(client: Client, path: String) -> Watched {
+    loop {
+        let read = || client.get_data_and_watch(&path);
+        match patient(&client, read).await {
+            Ok((data, stat, watch)) => return Ok((Some(NodeData { data, stat }), watch)),
+            Err(error) if error.is(ErrorCode::NoNode) => {
+                let exists = || client.exists_and_watch(&path);
+                if let (None, watch) = patient(&client, exists).await? {
+                    return Ok((None, watch));
+                }
+            }
+            Err(error) => return Err(error),
+        }
     }
 }
 

@@ -17,9 +17,10 @@
 //! **Cost.** One `sync` and one read, at least twenty times per session timeout, and at least once
 //! a second.
 
+use crate::held_znode::HeldZnode;
 use crate::hold::{Doubt, Hold, PAUSE};
+use crate::kept::Kept;
 use grevy_client::{Error, ErrorCode};
-use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -36,7 +37,17 @@ pub struct Tenure<'a> {
     /// Time of the next question to the servers.
     next_question: Instant,
     changes_servers: bool,
+    /// Whether another server was tried since the last answer.
+    has_changed: bool,
+    /// The time from which on the present server has had the chance to answer.
+    waits_since: Instant,
+    /// The question under way, with the time at which it was asked.
+    answer: Kept<(Instant, Confirmation)>,
+    lost: Kept<Doubt>,
 }
+
+/// The time until which the servers' answer is good; `None` if the znode is gone.
+type Confirmation = Result<Option<Instant>, Error>;
 
 /// The reason why the work has to end, and the time by which it must.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,7 +89,7 @@ impl Hold {
     /// ```
     pub async fn tenure(&self, notice: Duration) -> Result<Option<Tenure<'_>>, Error> {
         loop {
-            match self.ask().await {
+            match ask(self.znode()).await {
                 Ok(until) => {
                     return Ok(until.map(|until| Tenure {
                         hold: self,
@@ -86,6 +97,10 @@ impl Hold {
                         until,
                         next_question: Instant::now() + interval(self),
                         changes_servers: false,
+                        has_changed: false,
+                        waits_since: Instant::now(),
+                        answer: Kept::none(),
+                        lost: Kept::none(),
                     }));
                 }
                 Err(error) if error.is_safe_to_retry() || error.is(ErrorCode::NotReadOnly) => {
@@ -96,16 +111,15 @@ impl Hold {
             }
         }
     }
+}
 
-    /// Asks the servers once. Returns the time until which their answer is good, or `None` if the
-    /// znode is gone.
-    async fn ask(&self) -> Result<Option<Instant>, Error> {
-        // The server hears from the session after this moment.
-        let asked = Instant::now();
-        let stat = self.look().await?;
-        let is_held = stat.is_some_and(|stat| stat.czxid == self.token());
-        Ok(is_held.then(|| asked + certain(self.client.session_timeout())))
-    }
+/// Asks the servers once.
+async fn ask(znode: HeldZnode) -> Confirmation {
+    // The server hears from the session after this moment.
+    let asked = Instant::now();
+    let stat = znode.look().await?;
+    let is_held = stat.is_some_and(|stat| stat.czxid == znode.token);
+    Ok(is_held.then(|| asked + certain(znode.client.session_timeout())))
 }
 
 impl Tenure<'_> {
@@ -167,53 +181,57 @@ impl Tenure<'_> {
     /// ```
     pub async fn ending(&mut self) -> Ending {
         let hold = self.hold;
-        let mut lost = pin!(hold.lost());
-        let mut has_changed = false;
-        let ask_at = async |at| {
-            sleep_until(at).await;
-            (Instant::now(), hold.ask().await)
-        };
-        let mut answer = pin!(ask_at(self.next_question));
         loop {
             let due = self.until.checked_sub(self.notice()).unwrap_or(self.until);
-            let asked = self.next_question.max(Instant::now());
+            let is_asking = self.answer.has_begun();
+            let asked = self.waits_since;
             let halfway = asked + due.saturating_duration_since(asked) / 2;
-            let may_change =
-                self.changes_servers && (!has_changed || halfway + LEAST_ATTEMPT <= due);
+            let may_change = is_asking
+                && self.changes_servers
+                && (!self.has_changed || halfway + LEAST_ATTEMPT <= due);
             tokio::select! {
                 biased;
                 () = sleep_until(due) => return Ending {
                     doubt: Doubt::Disconnected,
                     until: self.until,
                 },
-                doubt = &mut lost => return Ending { doubt, until: Instant::now() },
-                (asked, outcome) = &mut answer => {
+                doubt = self.lost.finish_or(|| hold.znode().lost()) => {
+                    return Ending { doubt, until: Instant::now() };
+                }
+                () = sleep_until(self.next_question), if !is_asking => self.ask_now(),
+                (asked, outcome) = self.answer.finish() => {
                     self.next_question = match outcome {
                         Ok(Some(until)) => {
                             self.until = self.until.max(until);
-                            has_changed = false;
+                            self.has_changed = false;
                             asked + interval(hold)
                         }
                         // A lost hold shows in `lost`, too. In all other cases, the servers are asked
                         // again.
                         Ok(None) | Err(_) => Instant::now() + PAUSE,
                     };
-                    answer.set(ask_at(self.next_question));
                 }
                 () = sleep_until(halfway), if may_change => {
                     let is_connected = hold.client.state().is_connected();
                     // A server that has just accepted the session is alive, and has a leader.
-                    if !has_changed || !is_connected {
+                    if !self.has_changed || !is_connected {
                         hold.client.change_server();
                     }
-                    has_changed = true;
+                    (self.has_changed, self.waits_since) = (true, Instant::now());
                     // A question under way may soon have its answer. For one that is not sent yet, a later one gains more time.
                     if !is_connected {
-                        answer.set(ask_at(Instant::now()));
+                        self.ask_now();
                     }
                 }
             }
         }
+    }
+
+    /// Asks the servers, in place of any question that is under way.
+    fn ask_now(&mut self) {
+        let (now, znode) = (Instant::now(), self.hold.znode());
+        self.waits_since = now;
+        self.answer = Kept::new(async move { (now, ask(znode).await) });
     }
 }
 

@@ -25,10 +25,11 @@
 //! know what was missed, so there each reconnect costs as much as the start. The whole subtree is held
 //! in memory. Servers before 3.6 do not know such a watch (`Unimplemented`).
 
+use crate::kept::Kept;
 use crate::node_cache::{NodeData, is_same};
 use crate::parents::child;
 use crate::patience::patient;
-use grevy_client::{AddWatchMode, Client, Error, ErrorCode, Notice, Stat, Watch, Zxid};
+use grevy_client::{AddWatchMode, Answer, Client, Error, ErrorCode, Notice, Stat, Watch, Zxid};
 use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 
 /// Largest number of znodes that are read together.
@@ -67,13 +68,18 @@ pub struct TreeCache {
     dirty: VecDeque<String>,
     /// Set of the znodes in `dirty`, for quick lookups.
     is_dirty: HashSet<String>,
-    /// Znodes that were read again, and that the cache does not show yet.
-    fetched: VecDeque<(String, Read)>,
+    /// Znodes that are being read again. A further event makes such a znode dirty again.
+    fetching: VecDeque<(String, Kept<Result<Read, Error>>)>,
     /// Whether everything has to be read again.
     is_stale: bool,
+    /// The reading of everything, while that is under way.
+    rereading: Kept<Result<Subtree, Error>>,
     /// Changes that were found by reading everything again, and are not reported yet.
     changes: VecDeque<Change>,
 }
+
+/// All znodes, and the paths of those that may not be read.
+type Subtree = (BTreeMap<String, NodeData>, BTreeSet<String>);
 
 /// A change in a [`TreeCache`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -102,20 +108,20 @@ impl TreeCache {
     /// If the session ends; `Unimplemented` from servers before 3.6.
     pub async fn start(client: &Client, path: &str) -> Result<Self, Error> {
         let watch = follow(client, path, None).await?;
-        let mut cache = Self {
+        let (nodes, unreadable) = read_all(client.clone(), path.to_owned()).await?;
+        Ok(Self {
             client: client.clone(),
             root: path.to_owned(),
             watch,
-            nodes: BTreeMap::new(),
-            unreadable: BTreeSet::new(),
+            nodes,
+            unreadable,
             dirty: VecDeque::new(),
             is_dirty: HashSet::new(),
-            fetched: VecDeque::new(),
+            fetching: VecDeque::new(),
             is_stale: false,
+            rereading: Kept::none(),
             changes: VecDeque::new(),
-        };
-        (cache.nodes, cache.unreadable) = cache.read_all().await?;
-        Ok(cache)
+        })
     }
 
     /// Goes on in another session, with what the cache has seen in the last one. If the server knows
@@ -147,7 +153,9 @@ impl TreeCache {
         let position = self.watch.position();
         self.watch = follow(client, &self.root, position).await?;
         self.client = client.clone();
-        self.is_stale |= position.is_none();
+        self.is_stale |= position.is_none() || self.rereading.has_begun();
+        self.rereading = Kept::none();
+        self.give_up_fetching();
         Ok(())
     }
 
@@ -194,7 +202,7 @@ impl TreeCache {
     /// ```
     pub fn is_settled(&mut self) -> bool {
         self.take_notices();
-        !self.is_stale && self.unapplied() == 0 && self.changes.is_empty()
+        !self.is_renewing() && self.unapplied() == 0
     }
 
     /// Waits for the next change, which the cache then shows. Can be cancelled without losing
@@ -231,25 +239,10 @@ impl TreeCache {
         if let Some(change) = self.changes.pop_front() {
             return Ok(Some(change));
         }
-        if self.is_stale && self.fetched.is_empty() {
-            let (all, unreadable) = self.read_all().await?;
-            self.is_stale = false;
-            // The new reading includes the changes of all earlier events.
-            self.dirty.clear();
-            self.is_dirty.clear();
-            self.unreadable = unreadable;
-            self.changes = difference(std::mem::replace(&mut self.nodes, all), &self.nodes);
+        if self.rereading.has_begun() || self.is_stale && self.fetching.is_empty() {
+            self.reread().await?;
         } else if self.unapplied() > 0 {
-            if self.fetched.is_empty() {
-                self.fetch().await?;
-            }
-            if let Some((path, read)) = self.fetched.pop_front() {
-                match read {
-                    Read::Unreadable => drop(self.unreadable.insert(path.clone())),
-                    Read::Missing | Read::Node(_) => drop(self.unreadable.remove(&path)),
-                }
-                return Ok(self.apply(path, read.node()));
-            }
+            return self.apply_next().await;
         } else {
             let notice = self.watch.next().await?;
             self.note(notice);
@@ -262,31 +255,76 @@ impl TreeCache {
     pub(crate) async fn catch_up(&mut self, changed: &mut BTreeSet<String>) -> Result<(), Error> {
         self.take_notices();
         let mut left = self.unapplied();
-        while self.is_stale || !self.changes.is_empty() || (left > 0 && self.unapplied() > 0) {
-            left = left.saturating_sub(1);
+        while self.is_renewing() || (left > 0 && self.unapplied() > 0) {
+            left = left.saturating_sub(usize::from(!self.is_renewing()));
             changed.extend(self.step().await?.map(Change::into_path));
         }
         Ok(())
     }
 
-    /// Counts the znodes whose events have come, and that the cache does not show yet.
-    fn unapplied(&self) -> usize {
-        self.fetched.len() + self.dirty.len()
+    /// Whether everything is yet to be read again, or the differences to be reported.
+    fn is_renewing(&self) -> bool {
+        self.is_stale || self.rereading.has_begun() || !self.changes.is_empty()
     }
 
-    /// Reads the first dirty znodes together. Each stays dirty until its answer has come.
-    async fn fetch(&mut self) -> Result<(), Error> {
-        let paths = self.dirty.iter().take(READ_AHEAD);
-        let reads: Vec<_> = paths
-            .map(|path| (path.clone(), self.client.get_data(path)))
-            .collect();
-        for (path, data) in reads {
-            let read = self.read(&path, data.await).await?;
-            self.dirty.pop_front();
-            self.is_dirty.remove(&path);
-            self.fetched.push_back((path, read));
+    /// Counts the znodes whose events have come, and that the cache does not show yet.
+    fn unapplied(&self) -> usize {
+        self.fetching.len() + self.dirty.len()
+    }
+
+    /// Reads everything again, and notes the differences.
+    async fn reread(&mut self) -> Result<(), Error> {
+        if !self.rereading.has_begun() {
+            self.rereading = Kept::new(read_all(self.client.clone(), self.root.clone()));
+            self.is_stale = false;
+            // The new reading includes the changes of all earlier events.
+            self.dirty.clear();
+            self.is_dirty.clear();
         }
+        let read = self.rereading.finish().await;
+        let (all, unreadable) = read.inspect_err(|_| self.is_stale = true)?;
+        self.unreadable = unreadable;
+        self.changes = difference(std::mem::replace(&mut self.nodes, all), &self.nodes);
         Ok(())
+    }
+
+    /// Waits for the next znode that is read again, and shows it.
+    async fn apply_next(&mut self) -> Result<Option<Change>, Error> {
+        if self.fetching.is_empty() {
+            self.begin_fetching();
+        }
+        let Some((path, read)) = self.fetching.front_mut() else {
+            return Ok(None);
+        };
+        let path = path.clone();
+        let read = read.finish().await;
+        let read = read.inspect_err(|_| self.give_up_fetching())?;
+        self.fetching.pop_front();
+        match read {
+            Read::Unreadable => drop(self.unreadable.insert(path.clone())),
+            Read::Missing | Read::Node(_) => drop(self.unreadable.remove(&path)),
+        }
+        Ok(self.apply(path, read.node()))
+    }
+
+    /// Sends the reads for the first dirty znodes together.
+    fn begin_fetching(&mut self) {
+        for path in self.dirty.drain(..self.dirty.len().min(READ_AHEAD)) {
+            self.is_dirty.remove(&path);
+            let (client, own) = (self.client.clone(), path.clone());
+            let first = client.get_data(&path);
+            let read = Kept::new(async move { read(&client, &own, first).await });
+            self.fetching.push_back((path, read));
+        }
+    }
+
+    /// Makes the znodes dirty again whose reads are under way.
+    fn give_up_fetching(&mut self) {
+        while let Some((path, _)) = self.fetching.pop_back() {
+            if self.is_dirty.insert(path.clone()) {
+                self.dirty.push_front(path);
+            }
+        }
     }
 
     /// Takes the notices that the watch has already.
@@ -322,54 +360,51 @@ impl TreeCache {
             }
         }
     }
+}
 
-    /// Returns the result of a read. Repeats the read if its `first` attempt was lost.
-    async fn read(&self, path: &str, first: Result<(Vec<u8>, Stat), Error>) -> Result<Read, Error> {
-        Read::of(match first {
-            Err(error) if error.is_safe_to_retry() => {
-                patient(&self.client, || self.client.get_data(path)).await
-            }
-            first => first,
-        })
-    }
+/// Returns the result of a read. Repeats the read if its `first` attempt was lost.
+async fn read(client: &Client, path: &str, first: Answer<(Vec<u8>, Stat)>) -> Result<Read, Error> {
+    Read::of(match first.await {
+        Err(error) if error.is_safe_to_retry() => patient(client, || client.get_data(path)).await,
+        first => first,
+    })
+}
 
-    /// Reads all znodes. Also returns the paths of those that may not be read.
-    async fn read_all(&self) -> Result<(BTreeMap<String, NodeData>, BTreeSet<String>), Error> {
-        let (mut all, mut unreadable) = (BTreeMap::new(), BTreeSet::new());
-        let (mut paths, mut reads) = (VecDeque::from([self.root.clone()]), VecDeque::new());
-        loop {
-            // Other users of the client wait behind these requests.
-            while reads.len() < READ_AHEAD
-                && let Some(path) = paths.pop_front()
-            {
-                let data = self.client.get_data(&path);
-                let children = self.client.get_children(&path);
-                reads.push_back((path, data, children));
-            }
-            let Some((path, data, children)) = reads.pop_front() else {
-                break;
-            };
-            let read = self.read(&path, data.await).await?;
-            let names = match children.await {
-                Err(error) if error.is_safe_to_retry() => {
-                    patient(&self.client, || self.client.get_children(&path)).await
-                }
-                children => children,
-            };
-            let (names, is_listed) = match names {
-                Ok((names, _)) => (names, true),
-                Err(error) if error.is(ErrorCode::NoNode) => (Vec::new(), true),
-                Err(error) if error.is(ErrorCode::NoAuth) => (Vec::new(), false),
-                Err(error) => return Err(error),
-            };
-            paths.extend(names.iter().map(|name| child(&path, name)));
-            if !is_listed || matches!(read, Read::Unreadable) {
-                unreadable.insert(path.clone());
-            }
-            all.extend(read.node().map(|node| (path, node)));
+async fn read_all(client: Client, root: String) -> Result<Subtree, Error> {
+    let (mut all, mut unreadable) = (BTreeMap::new(), BTreeSet::new());
+    let (mut paths, mut reads) = (VecDeque::from([root]), VecDeque::new());
+    loop {
+        // Other users of the client wait behind these requests.
+        while reads.len() < READ_AHEAD
+            && let Some(path) = paths.pop_front()
+        {
+            let data = client.get_data(&path);
+            let children = client.get_children(&path);
+            reads.push_back((path, data, children));
         }
-        Ok((all, unreadable))
+        let Some((path, data, children)) = reads.pop_front() else {
+            break;
+        };
+        let read = read(&client, &path, data).await?;
+        let names = match children.await {
+            Err(error) if error.is_safe_to_retry() => {
+                patient(&client, || client.get_children(&path)).await
+            }
+            children => children,
+        };
+        let (names, is_listed) = match names {
+            Ok((names, _)) => (names, true),
+            Err(error) if error.is(ErrorCode::NoNode) => (Vec::new(), true),
+            Err(error) if error.is(ErrorCode::NoAuth) => (Vec::new(), false),
+            Err(error) => return Err(error),
+        };
+        paths.extend(names.iter().map(|name| child(&path, name)));
+        if !is_listed || matches!(read, Read::Unreadable) {
+            unreadable.insert(path.clone());
+        }
+        all.extend(read.node().map(|node| (path, node)));
     }
+    Ok((all, unreadable))
 }
 
 /// Watches the subtree, also for the changes after `since`.

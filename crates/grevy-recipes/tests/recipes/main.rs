@@ -2,6 +2,7 @@
 
 mod barriers;
 mod caches;
+mod cancelling;
 mod elections;
 mod locks;
 mod long_queues;
