@@ -85,6 +85,11 @@ impl Frames {
         self.start == self.buffer.len()
     }
 
+    /// The bytes of the next frame that are here, without its length.
+    pub fn begun(&self) -> &[u8] {
+        self.buffer.get(self.start + 4..).unwrap_or_default()
+    }
+
     /// Discards everything, for example after the connection was closed.
     pub fn clear(&mut self) {
         self.buffer.clear();

@@ -18,6 +18,8 @@ pub(super) struct Asked<T> {
     pub at: Time,
     /// Whether a sync must go ahead of it on the same connection.
     pub is_latest: bool,
+    /// The time at which its first connection was lost.
+    pub first_lost: Option<Time>,
 }
 
 /// The time limit, and when it began for the oldest request.
@@ -60,9 +62,13 @@ impl<T> Session<T> {
         self.patience.limit = Some(limit);
     }
 
-    /// Returns whether a request whose connection was lost waits for the next connection.
-    pub(super) fn can_ask_again(&self, asked: &Asked<T>) -> bool {
-        self.patience.is_limited()
+    /// Notes that a request has lost its connection. Returns whether the request waits for the next one.
+    ///
+    /// The request may itself be the reason for each loss. Answers to the client's own requests on the new connections must not
+    /// renew its time for ever.
+    pub(super) fn can_ask_again(&self, asked: &mut Asked<T>, now: Time) -> bool {
+        let first_lost = *asked.first_lost.get_or_insert(now);
+        self.patience.limit.is_some_and(|it| now < first_lost + it)
             && !self.is_closing
             && asked.token.is_some()
             && !asked.request.is_write()

@@ -37,9 +37,18 @@ impl<T> Session<T> {
             }
         }
         if !self.input.is_empty() {
-            // A long answer is under way.
+            self.note_part(now);
+        }
+    }
+
+    /// Notes the progress of a long answer. An event does not show that the server hears this client.
+    fn note_part(&mut self, now: Time) {
+        let xid = Xid::decode(&mut Reader::new(self.input.begun()));
+        if xid != Ok(Xid::NOTIFICATION) {
             self.patience.answered(now);
-            self.note_answer(now);
+            if xid.is_ok() {
+                self.note_answer(now);
+            }
         }
     }
 

@@ -304,7 +304,7 @@ impl<T> Session<T> {
         let is_seeking = matches!(&self.phase, Phase::Serving(serving) if serving.probe.is_some());
         if is_seeking && takes_writes && !self.is_closing {
             self.actions.push_back(Action::Disconnect);
-            self.disconnected("moving to a server that takes writes");
+            self.disconnected("moving to a server that takes writes", now);
             self.servers.step_back();
             self.servers.found();
             self.try_next(now);
@@ -451,7 +451,7 @@ impl<T> Session<T> {
             }
             Phase::Resting { .. } | Phase::Over(_) => {}
         }
-        self.disconnected(reason);
+        self.disconnected(reason, now);
         if self.is_closing {
             return self.end(SessionState::Closed, &Failure::Closed);
         }
@@ -477,14 +477,14 @@ impl<T> Session<T> {
     }
 
     /// Forgets the connection, and fails the requests under way on it.
-    fn disconnected(&mut self, reason: &str) {
+    fn disconnected(&mut self, reason: &str, now: Time) {
         self.input.clear();
         self.output.clear();
         self.sends_sync = false;
         self.tell_state(SessionState::Disconnected);
         let reason: Arc<str> = Arc::from(reason);
-        for asked in self.in_flight.take_all() {
-            if self.can_ask_again(&asked) {
+        for mut asked in self.in_flight.take_all() {
+            if self.can_ask_again(&mut asked, now) {
                 self.waiting.push_back(asked);
                 continue;
             }

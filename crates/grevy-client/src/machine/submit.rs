@@ -18,6 +18,7 @@ impl<T> Session<T> {
             token: Some(token),
             at: now,
             is_latest: false,
+            first_lost: None,
         });
     }
 
@@ -29,6 +30,7 @@ impl<T> Session<T> {
             token: Some(token),
             at: now,
             is_latest: true,
+            first_lost: None,
         });
     }
 
@@ -173,6 +175,7 @@ impl<T> Session<T> {
             token: None,
             at: now,
             is_latest: false,
+            first_lost: None,
         };
         self.send(asked, now);
     }

@@ -689,6 +689,21 @@ fn the_present_server_is_not_tried_next_after_the_list_has_changed() {
 }
 
 #[test]
+fn parts_of_events_do_not_use_up_the_time_for_finding_another_server() {
+    let mut event = Vec::new();
+    encode_notification(Zxid(-1), EventType::NodeDataChanged, "/a", &mut event);
+    for cut in 1..event.len() {
+        let mut driver = Driver::connected();
+        driver.now = driver.now + Duration::from_secs(1);
+        driver.receive(&event[..cut]);
+        while !driver.actions().contains(&Action::Disconnect) {
+            driver.pass_to_timeout();
+        }
+        assert_eq!(driver.now, Time(0) + Duration::from_secs(4), "{cut}");
+    }
+}
+
+#[test]
 fn events_do_not_use_up_the_time_for_finding_another_server() {
     for (events, left_at) in [(1, 4), (10, 12)] {
         let mut driver = Driver::connected();

@@ -212,3 +212,22 @@ fn a_question_that_was_cut_off_silences_no_later_watch() {
     driver.event_of(5, "/a");
     assert_eq!(heard(&driver.actions()), ["5 /a"]);
 }
+
+#[test]
+fn a_read_that_keeps_losing_its_connection_fails_although_questions_are_answered() {
+    let limit = Duration::from_secs(10);
+    let (mut driver, xid) = Driver::follow(FROM_NOW);
+    driver.session.limit_requests(limit);
+    driver.told(xid, 4, None);
+    driver.request(OpCode::GetData, 2);
+    let start = driver.now;
+    let is_failure = |it: &Action<u32>| matches!(it, Action::Reply(2, Err(_)));
+    while !driver.lose().iter().any(is_failure) {
+        assert!(driver.now < start + limit, "the read is repeated for ever");
+        driver.connect(false);
+        let question = driver.sent_ops()[0].0;
+        driver.now = driver.now + Duration::from_secs(1);
+        driver.told(question, 4, Some(&[]));
+    }
+    assert!(driver.now >= start + limit);
+}
