@@ -68,6 +68,16 @@ pub enum CloseReason {
     Silent(SessionId),
 }
 
+impl CloseReason {
+    /// Whether the session may end, or go on elsewhere, while the client still takes this connection for a sign that all is well.
+    pub fn leaves_session_unserved(&self) -> bool {
+        matches!(
+            self,
+            Self::NotServing | Self::SessionExpired(_) | Self::SessionMoved(_) | Self::RequestLost
+        )
+    }
+}
+
 impl fmt::Display for CloseReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

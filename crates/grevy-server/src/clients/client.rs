@@ -416,14 +416,21 @@ impl Client {
         wire.is_some_and(|wire| wire.conn.session().is_none())
     }
 
-    /// Whether output waits, and the client has taken some since the last look or within this `time`.
-    pub(super) fn has_taken_output_within(&self, time: Duration) -> bool {
+    /// Whether the last output of a connection deserves more time: the client has taken some since the last look or within this `time`.
+    /// Output that would hide the loss of a session gets none, and the socket drops its part at the end.
+    pub(super) fn may_read_on(&self, time: Duration) -> bool {
         let Some(mut wire) = self.wire_soon() else {
             return false;
         };
-        wire.has_output()
-            && (self.look_at_socket(&mut wire)
-                || self.shared.clock.time() - wire.held.last_progress() < time)
+        if !wire.has_output() {
+            return false;
+        }
+        if (wire.conn.closing()).is_some_and(CloseReason::leaves_session_unserved) {
+            self.end_with_reset();
+            return false;
+        }
+        self.look_at_socket(&mut wire)
+            || self.shared.clock.time() - wire.held.last_progress() < time
     }
 
     /// The session, if the client would resume it after the end of this connection, as far as that is known at once.
@@ -520,6 +527,12 @@ impl Client {
         let _ = SockRef::from(&self.socket).set_tcp_cork(waits);
         #[cfg(not(target_os = "linux"))]
         let _ = waits;
+    }
+
+    /// Makes the end of the connection drop all output that is still in the socket.
+    fn end_with_reset(&self) {
+        // After a refusal, the socket's time limit frees it.
+        let _ = socket2::SockRef::from(&self.socket).set_linger(Some(Duration::ZERO));
     }
 
     /// Ends the connection without sending anything more.

@@ -39,7 +39,7 @@ impl Deadlines {
     }
 
     /// Ends the connections whose time is over and for which `is_late` still holds. Returns their
-    /// number. A client that keeps reading its last output gets the same time again.
+    /// number. A client that [may read on](Client::may_read_on) gets the same time again.
     pub fn enforce(&self, now: Instant, is_late: impl Fn(&Client) -> bool) -> u64 {
         let mut ended = 0;
         let (now, next) = (self.micros(now), self.micros(now + self.limit));
@@ -52,7 +52,7 @@ impl Deadlines {
             let is_late = is_late(&client);
             // Another thread may have kept a paused connection from being judged.
             let gets_more = match is_late {
-                true => client.has_taken_output_within(self.limit / 2),
+                true => client.may_read_on(self.limit / 2),
                 false => client.is_paused(),
             };
             if gets_more && next > now {

@@ -139,6 +139,27 @@ fn a_slow_reader_with_many_requests_keeps_its_session_and_a_stuck_one_does_not()
     assert_eq!(other.get("/slow"), ErrorCode::Ok);
 }
 
+/// Each byte would tell the client that its server is well, and that it still holds its locks.
+#[test]
+fn answers_stop_soon_when_their_session_is_no_longer_served_here() {
+    let server = TestServer::new("no-longer-served", "");
+    let mut slow = Client::connect_for(server.address, Duration::from_secs(40));
+    let served = server.parts.serving.clients.all().remove(0);
+    let limited = SockRef::from(&slow.stream).set_recv_buffer_size(64 << 10);
+    limited.expect("a socket");
+    served.wire().conn.output().extend(vec![0; 30 << 20]);
+    let reason = grevy_node::CloseReason::NotServing;
+    served.wire().conn.close(reason);
+    served.send_now();
+    drop(served);
+    let end = (0..300).find_map(|_| {
+        std::thread::sleep(Duration::from_millis(30));
+        slow.stream.read_exact(&mut [0; 32 << 10]).err()
+    });
+    let end = end.expect("the answer does not go on");
+    assert_eq!(end.kind(), std::io::ErrorKind::ConnectionReset);
+}
+
 #[test]
 #[cfg(target_os = "linux")]
 fn cutting_off_a_frozen_client_is_no_sign_of_its_life() {

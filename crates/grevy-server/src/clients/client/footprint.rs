@@ -5,7 +5,6 @@ use crate::clients::backlog::PATIENCE;
 use crate::clients::bound::Footprint;
 use crate::clients::unsent::{has_window, since_delivery};
 use grevy_node::CloseReason;
-use socket2::SockRef;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -66,8 +65,7 @@ impl Client {
         );
         let reason = CloseReason::OutputLimit(bytes);
         self.shared.farewells.tell(&reason, line);
-        // A reset frees the socket at once. After a refusal, its time limit does.
-        let _ = SockRef::from(&self.socket).set_linger(Some(Duration::ZERO));
+        self.end_with_reset();
         self.abort();
     }
 

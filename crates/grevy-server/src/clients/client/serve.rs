@@ -361,6 +361,12 @@ impl Serve {
                 continue;
             }
             let reason = wire.conn.closing().cloned();
+            let is_unserved = reason
+                .as_ref()
+                .is_some_and(|it| it.leaves_session_unserved());
+            if is_unserved && sent == Sent::Some && !std::mem::replace(&mut self.is_ending, true) {
+                self.client.shared.lingering.push(&self.client);
+            }
             let left = Left {
                 events: sent == Sent::Some,
                 reads: self.client.has_due_reads(&wire),
