@@ -188,6 +188,7 @@ impl Search {
         let Self {
             seekers,
             watches,
+            ends,
             room,
             reserve,
             ..
@@ -210,6 +211,7 @@ impl Search {
                 let reserved = if seeker.spent > share { *reserve } else { 0 };
                 if len > seeker.ask.room || cost + reserved > *room {
                     *room += seeker.give_up();
+                    ends.remove(&(seeker.ask.until, watcher.0));
                     failed.push(watcher);
                     return;
                 }
@@ -229,6 +231,15 @@ impl Search {
             failed.drain(..).for_each(|it| watches.remove_watcher(it));
             number += 1;
         });
+    }
+
+    /// Whether the next transaction concerns nobody, although some questions are settled. Another search can begin at the
+    /// [others](Search::take_unreached).
+    pub fn is_idle(&self) -> bool {
+        let is_due = |it: &Seeker| Some(it.ask.since) <= self.last;
+        self.next > 0
+            && self.ends.last().is_none_or(|it| Some(it.0) <= self.last)
+            && !self.seekers.get(self.next).is_some_and(is_due)
     }
 
     /// Takes the questions out that concern only later transactions than those taken so far.
@@ -314,6 +325,26 @@ mod tests {
         let mut all: Vec<_> = found.map(|found| (found.client.0, told(found))).collect();
         all.sort();
         all
+    }
+
+    #[test]
+    fn a_search_is_idle_while_nobody_can_use_the_next_transaction() {
+        let idle = |asks: &[(i64, i64, usize)]| {
+            let asks = asks.iter().map(|it| ask(1, it.0, it.1, "/", it.2));
+            let mut search = Search::new(asks.collect(), 1);
+            [5, 6, 7, 8].map(|zxid| {
+                search.take(Zxid(zxid), &entry(zxid, &set("/a")));
+                search.is_idle()
+            })
+        };
+        // The log begins too late for the first client.
+        assert_eq!(
+            idle(&[(3, 8, 1000), (7, 8, 1000)]),
+            [true, true, false, true]
+        );
+        // There is room for one event.
+        assert_eq!(idle(&[(4, 8, 50)]), [false, true, true, true]);
+        assert_eq!(idle(&[(5, 7, 1000)]), [false, false, true, true]);
     }
 
     #[test]

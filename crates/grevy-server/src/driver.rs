@@ -33,6 +33,7 @@ use crate::pulse::Pulse;
 use crate::stats::Stats;
 use crate::storage::arrived::Arrived;
 use crate::storage::log_queue::LogQueue;
+use crate::storage::looking_back::Questions;
 use crate::tree_lock::TreeLock;
 use crate::watch_lock::WatchLock;
 use alarm::Alarm;
@@ -82,6 +83,8 @@ pub struct Driver {
     quota_warnings: QuotaWarnings,
     /// The queue of the log thread.
     pub log: Arc<LogQueue>,
+    /// Clients that wait for a search in the log.
+    pub questions: Arc<Questions>,
     /// The link to other servers; `None` if the server runs alone.
     peers: Option<Peers>,
     /// The wait of a leader's last COMMIT for the next proposal.
@@ -145,6 +148,7 @@ impl Driver {
             farewells: Arc::default(),
             quota_warnings: QuotaWarnings::default(),
             log: Arc::default(),
+            questions: Arc::default(),
             peers,
             last_commit: LastCommit::default(),
             ensemble,

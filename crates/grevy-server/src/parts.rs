@@ -131,7 +131,7 @@ impl Parts {
             slow_syncs: Default::default(),
             tree: driver.tree.clone(),
             log: driver.log.clone(),
-            questions: Default::default(),
+            questions: driver.questions.clone(),
             store: given.store,
             snapshots: Default::default(),
             needed: Mutex::default(),

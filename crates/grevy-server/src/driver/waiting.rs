@@ -53,13 +53,16 @@ impl Message<'_> {
                 node.submit_all(now, &tree, client, requests);
             }
             Self::LookBack(ask) => {
+                let client = ask.client;
+                driver.questions.add(ask);
                 // While others have the node, an applied transaction may not be in the log's queue yet.
-                driver.log.push(LogItem::LookBack(ask));
+                driver.log.push(LogItem::LookBack(client));
                 driver.log.wake();
             }
             Self::Closed(client, session, heard) => {
                 node.client_closed(client, session, heard);
                 driver.clients.forget(client);
+                driver.questions.forget(client);
             }
         }
     }

@@ -8,7 +8,7 @@ pub use entries::Entries;
 pub use vigil::Vigil;
 
 use super::arrived::Arrived;
-use grevy_node::missed::Ask;
+use grevy_node::ClientId;
 use grevy_proto::{Epoch, Zxid};
 use grevy_storage::snapshot::SealedSnapshot;
 use grevy_tree::{SnapshotInfo, Tree};
@@ -62,8 +62,8 @@ pub enum LogItem {
         /// The last transaction to read.
         until: Zxid,
     },
-    /// Search the log for what a client has missed.
-    LookBack(Ask),
+    /// Search the log for what a client has missed. Its [question](super::looking_back::Questions) waits elsewhere.
+    LookBack(ClientId),
     /// Bring the configuration files up to date.
     Configure {
         /// The configuration in force.

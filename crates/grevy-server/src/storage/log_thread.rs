@@ -269,7 +269,7 @@ fn write(
     let mut next = Next::GoOn;
     // Whether to drop entries that were to follow a refused truncation.
     let mut drops_entries = false;
-    let mut asks = Vec::new();
+    let mut askers = Vec::new();
     for item in batch {
         if drops_entries && item.is_entry() {
             continue;
@@ -316,7 +316,7 @@ fn write(
                     shared.node.log_read(link, None);
                 }
             }
-            LogItem::LookBack(ask) => asks.push(ask),
+            LogItem::LookBack(client) => askers.push(client),
             LogItem::Configure {
                 committed,
                 proposed,
@@ -332,7 +332,7 @@ fn write(
         }
     }
     commit(shared, &mut files.log, unsynced)?;
-    looking_back::answer(shared, asks);
+    looking_back::answer(shared, askers);
     Ok((files, next))
 }
 

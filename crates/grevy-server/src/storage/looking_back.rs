@@ -3,8 +3,10 @@
 
 use super::shared::Shared;
 use crate::budget::Budget;
+use grevy_node::ClientId;
 use grevy_node::missed::{Ask, Found, Search};
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tracing::warn;
@@ -16,35 +18,61 @@ const WAIT_FOR_ROOM: Duration = Duration::from_millis(250);
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 /// Bytes of records between two looks at the clock.
 const MUCH: usize = 4096;
+/// Most searches of one round that may use up their time.
+const LATE_SEARCHES: usize = 2;
 
-/// The questions that wait for the next search.
+/// The questions that wait for a search.
 #[derive(Debug, Default)]
 pub struct Questions(Mutex<Waiting>);
 
 #[derive(Debug, Default)]
 struct Waiting {
-    asks: Vec<Ask>,
+    /// Questions about transactions that may not be in the log yet.
+    early: BTreeMap<ClientId, Ask>,
+    ready: BTreeMap<ClientId, Ask>,
     is_searching: bool,
 }
 
 impl Questions {
+    /// Keeps a question until the log's thread has it [answered](answer).
+    pub fn add(&self, ask: Ask) {
+        self.0.lock().early.insert(ask.client, ask);
+    }
+
+    /// Drops the question of a connection that has ended. Its memory no longer counts for any client.
+    pub fn forget(&self, client: ClientId) {
+        let mut waiting = self.0.lock();
+        waiting.early.remove(&client);
+        waiting.ready.remove(&client);
+    }
+
+    /// The number of questions.
+    pub fn count(&self) -> usize {
+        let waiting = self.0.lock();
+        waiting.early.len() + waiting.ready.len()
+    }
+
     /// Takes the next questions; ends the search if there are none.
     fn take(&self) -> Vec<Ask> {
         let mut waiting = self.0.lock();
-        waiting.is_searching = !waiting.asks.is_empty();
-        std::mem::take(&mut waiting.asks)
+        waiting.is_searching = !waiting.ready.is_empty();
+        std::mem::take(&mut waiting.ready).into_values().collect()
     }
 }
 
-/// Has questions answered. The log must have all transactions that they concern.
-pub fn answer(shared: &Arc<Shared>, asks: Vec<Ask>) {
-    if asks.is_empty() {
+/// Has the questions of these clients answered. The log must have all transactions that they concern.
+pub fn answer(shared: &Arc<Shared>, clients: Vec<ClientId>) {
+    if clients.is_empty() {
         return;
     }
     let is_searching = {
-        let mut waiting = shared.questions.0.lock();
-        waiting.asks.extend(asks);
-        std::mem::replace(&mut waiting.is_searching, true)
+        let Waiting {
+            early,
+            ready,
+            is_searching,
+        } = &mut *shared.questions.0.lock();
+        ready.extend(clients.iter().filter_map(|it| early.remove_entry(it)));
+        std::mem::replace(is_searching, true)
     };
     if is_searching {
         return;
@@ -67,43 +95,61 @@ fn run(shared: &Shared) {
     let hash_seed = shared.tree.read().config().hash_seed;
     let begin = |asks| Search::within(Budget::default().missed_events(), asks, hash_seed);
     loop {
-        let asks = shared.questions.take();
+        let mut asks = shared.questions.take();
         if asks.is_empty() {
             return;
         }
         let start = Instant::now();
-        let (mut first, is_late) = search(shared, begin(asks));
-        // Clients that were away for a moment do not pay for those that are far behind.
-        let unreached = is_late.then(|| first.take_unreached());
-        let mut waited = tell(shared, first, WAIT_FOR_ROOM);
-        if let Some(asks) = unreached.filter(|asks| !asks.is_empty()) {
-            let (second, _) = search(shared, begin(asks));
-            waited += tell(shared, second, WAIT_FOR_ROOM - waited);
+        let (mut waited, mut late) = (Duration::ZERO, 0);
+        while !asks.is_empty() {
+            // Each further search may read the beginning of a file again.
+            let may_skip = start.elapsed() < PATIENCE;
+            let (mut done, stop) = search(shared, begin(asks), may_skip);
+            late += usize::from(stop == Some(Stop::Late));
+            // Clients that were away for a moment do not pay for those that are far behind.
+            let goes_on = stop.is_some() && late < LATE_SEARCHES;
+            asks = if goes_on {
+                done.take_unreached()
+            } else {
+                Vec::new()
+            };
+            waited += tell(shared, done, WAIT_FOR_ROOM - waited);
         }
         // Half of the time is for others, however often clients ask.
         std::thread::sleep(start.elapsed().saturating_sub(waited).min(2 * PATIENCE));
     }
 }
 
-/// Reads the log for a search. Also returns whether the time has run out.
-fn search(shared: &Shared, mut search: Search) -> (Search, bool) {
+/// The reason why a search has ended before its last transaction.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stop {
+    /// The time has run out.
+    Late,
+    /// The next transactions [concern nobody](Search::is_idle).
+    Idle,
+}
+
+/// Reads the log for a search. `may_skip`: whether to stop at transactions that concern nobody.
+fn search(shared: &Shared, mut search: Search, may_skip: bool) -> (Search, Option<Stop>) {
     let (from, until) = search.range();
     // Older transactions in the same file cost the client none of its time.
     let mut end = None;
-    let (mut bytes, mut is_late) = (0, false);
+    let (mut bytes, mut stop) = (0, None);
     let visited = shared.store.visit_log(from, until, &mut |zxid, entry| {
         let end = *end.get_or_insert_with(|| Instant::now() + PATIENCE);
         search.take(zxid, entry);
         bytes += entry.len();
-        if bytes >= MUCH {
-            (bytes, is_late) = (0, Instant::now() >= end);
+        if may_skip && search.is_idle() {
+            stop = Some(Stop::Idle);
+        } else if bytes >= MUCH {
+            (bytes, stop) = (0, (Instant::now() >= end).then_some(Stop::Late));
         }
-        !is_late
+        stop.is_none()
     });
     if let Err(error) = visited {
         warn!("cannot read the log for missed events: {error}; clients read anew");
     }
-    (search, is_late)
+    (search, stop)
 }
 
 /// Hands out the answers, the shortest first. Each is a copy, so that all together can be far larger than the search.

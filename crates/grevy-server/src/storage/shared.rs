@@ -38,7 +38,7 @@ pub struct Shared {
     /// The queue of the log thread.
     pub log: Arc<LogQueue>,
     /// Clients that wait for a search in the log.
-    pub questions: Questions,
+    pub questions: Arc<Questions>,
     /// The data directories.
     pub store: Store,
     /// The outcome of snapshots.

@@ -39,8 +39,31 @@ fn writes_of_a_client_that_keeps_coming_back_wait_in_line_while_the_disk_hangs()
     assert_eq!(client.set("/", b""), ErrorCode::Ok);
 }
 
-/// Asks what a recursive watch for `path` has missed. Returns the number of events, if the server tells them.
-fn missed(client: &mut Client, path: &str, since: Zxid) -> Option<usize> {
+#[test]
+fn questions_of_a_client_that_keeps_coming_back_do_not_pile_up_while_the_disk_hangs() {
+    let (server, gate) = TestServer::gated("abandoned-questions", "");
+    let questions = &server.parts.driver.questions;
+    let mut writer = Client::connect(server.address);
+    let since = server.parts.tree.read().last_zxid();
+    let session = Client::connect(server.address).session;
+    gate.set(true);
+    let set = Client::set_frame("/", b"");
+    writer.stream.write_all(&set).expect("it is sent");
+    server.wait_until(|| gate.has_held(), "the log waits for the disk");
+    for _ in 0..3 {
+        let mut stream = TcpStream::connect(server.address).expect("the port is open");
+        let handshake = resume_frame(session, PATIENCE);
+        stream.write_all(&handshake).expect("it is sent");
+        let mut client = Client::connected(stream);
+        server.wait_until(|| questions.count() == 0, "the last question is gone");
+        ask(&mut client, "/", since);
+        server.wait_until(|| questions.count() == 1, "the question waits");
+    }
+    gate.set(false);
+}
+
+/// Asks what a recursive watch for `path` has missed.
+fn ask(client: &mut Client, path: &str, since: Zxid) {
     let watches = SetWatches2 {
         standard: SetWatches {
             relative_zxid: since,
@@ -56,6 +79,11 @@ fn missed(client: &mut Client, path: &str, since: Zxid) -> Option<usize> {
         out.extend_from_slice(&QUESTION);
     });
     client.stream.write_all(&question).expect("it is sent");
+}
+
+/// Like [`ask`]. Returns the number of events, if the server tells them.
+fn missed(client: &mut Client, path: &str, since: Zxid) -> Option<usize> {
+    ask(client, path, since);
     let answer = client.receive();
     let mut reader = Reader::new(&answer);
     ReplyHeader::decode(&mut reader).expect("a header");
