@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 use grevy_proto::dialect::{Part, decode_parts};
 use grevy_proto::multi::{MultiOp, decode_multi};
-use grevy_proto::request::{Create, CreateMode};
+use grevy_proto::request::{Create, CreateMode, CreateTtl};
 use grevy_proto::{Decode, ErrorCode, OpCode, Reader, SessionId, Zxid};
 use grevy_tree::Tree;
 
@@ -186,20 +186,23 @@ fn makes_ephemerals(request: &Request<'_>) -> bool {
     let is_ephemeral = |create: &Create<'_>| {
         CreateMode::from_wire(create.flags).is_some_and(CreateMode::is_ephemeral)
     };
+    // In a multi, the flags alone tell the kind of a znode.
+    let is_such_part = |op: &MultiOp<'_>| match op {
+        MultiOp::Create(_, create) | MultiOp::CreateTtl(CreateTtl { create, .. }) => {
+            is_ephemeral(create)
+        }
+        _ => false,
+    };
     let mut reader = Reader::new(&request.record);
     match request.op {
         OpCode::Create | OpCode::Create2 => {
             Create::decode(&mut reader).is_ok_and(|create| is_ephemeral(&create))
         }
-        OpCode::Multi => decode_multi(&mut reader).is_ok_and(|ops| {
-            ops.iter()
-                .any(|op| matches!(op, MultiOp::Create(_, create) if is_ephemeral(create)))
-        }),
+        OpCode::Multi => decode_multi(&mut reader).is_ok_and(|ops| ops.iter().any(is_such_part)),
         OpCode::DialectMulti => decode_parts(&mut reader).is_ok_and(|parts| {
             parts.iter().any(|part| match part {
-                Part::Usual(MultiOp::Create(_, create)) | Part::CreateIfNotExists(create) => {
-                    is_ephemeral(create)
-                }
+                Part::Usual(op) => is_such_part(op),
+                Part::CreateIfNotExists(create) => is_ephemeral(create),
                 _ => false,
             })
         }),

@@ -3,7 +3,7 @@
 use crate::cluster::{Cluster, create_record};
 use grevy_node::{ClientId, CloseReason, Part};
 use grevy_proto::multi::{MultiOp, encode_multi};
-use grevy_proto::request::Create;
+use grevy_proto::request::{Create, CreateTtl};
 use grevy_proto::{Acl, ErrorCode, OpCode, SessionId, Xid};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -225,6 +225,26 @@ fn without_upgrading_a_local_session_has_no_ephemeral_znodes() {
         let expected: Vec<_> = xids.into_iter().zip(codes).collect();
         assert_eq!(cluster.replies(at, client), expected);
     }
+}
+
+#[test]
+fn an_ephemeral_znode_in_the_form_for_a_time_to_live_makes_a_local_session_global() {
+    let mut cluster = started(1, true);
+    let (client, session) = connect(&mut cluster, OBSERVER);
+    let create = Create {
+        path: "/e".into(),
+        data: None,
+        acl: vec![Acl::OPEN],
+        flags: EPHEMERAL,
+    };
+    let mut multi = Vec::new();
+    encode_multi(
+        &[MultiOp::CreateTtl(CreateTtl { create, ttl: -1 })],
+        &mut multi,
+    );
+    cluster.request(OBSERVER, client, OpCode::Multi, &multi);
+    cluster.run_for(Duration::from_secs(1));
+    assert!(cluster.exists(0, "/e") && cluster.knows_session(0, session));
 }
 
 #[test]
