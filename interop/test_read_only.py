@@ -106,6 +106,22 @@ def test_kazoo_goes_to_read_only_and_back(ensemble):
     agree(ensemble)
 
 
+def test_kazoo_with_a_session_of_before_reads_on(ensemble):
+    client = KazooClient(hosts=f"127.0.0.1:{ensemble.port(1)}", read_only=True, timeout=10)
+    client.start(timeout=30)
+    try:
+        leave_alone(ensemble)
+        wait_until(lambda: client.client_state == KeeperState.CONNECTED_RO, "it reads again", seconds=60)
+        assert client.get("/before")[0] == b"kept"
+        bring_back(ensemble)
+        wait_until(lambda: client.client_state == KeeperState.CONNECTED, "it can write", seconds=60)
+        client.retry(client.create, "/after", b"")
+    finally:
+        client.stop()
+        client.close()
+    agree(ensemble)
+
+
 def test_writes_that_never_found_a_quorum_delay_no_refusal(new_ensemble):
     ensemble = new_ensemble("grevy", "grevy", "grevy", properties=READ_ONLY).start_led_by(3)
     await_quorum(ensemble)

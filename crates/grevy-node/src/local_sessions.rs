@@ -104,6 +104,15 @@ impl Node {
         self.local.clock.knows(session) && !self.local.doubted.contains(&session)
     }
 
+    /// Whether the session began as a local or read-only one in this run of the server, and is neither local nor global now.
+    pub(crate) fn has_ended_here(&self, session: SessionId, tree: &Tree) -> bool {
+        run_of(session) == run_of(self.first_local_id())
+            && !self.local.clock.knows(session)
+            && !self.local.upgrading.contains(&session)
+            && !self.clock.knows(session)
+            && !tree.sessions().contains(session)
+    }
+
     /// The connection that serves the session, local or global.
     pub(crate) fn serving(&self, session: SessionId) -> Option<ClientId> {
         let local = self.local.clock.client(session);

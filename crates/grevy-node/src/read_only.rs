@@ -2,8 +2,8 @@
 //! `ReadOnlyZooKeeperServer`, `ReadOnlyRequestProcessor`.
 //!
 //! The data may be old, and may never have been agreed on. This mode does not touch zxids, the log
-//! or the table of sessions. Its own sessions are known to no other server and end with it, and no
-//! other session can be resumed in it.
+//! or the table of sessions. Its own sessions are known to no other server and end with it. Of all
+//! other sessions, only this server's local ones can be resumed in it.
 
 use crate::clients::Clients;
 use crate::connection::{ClientId, CloseReason, Connect};
@@ -114,14 +114,26 @@ impl Node {
         }
     }
 
-    pub(crate) fn open_read_only(&mut self, now: Now, clients: &impl Clients, ask: Connect) {
+    pub(crate) fn open_read_only(
+        &mut self,
+        now: Now,
+        tree: &Tree,
+        clients: &impl Clients,
+        ask: Connect,
+    ) {
         let session = match ask.session {
             _ if !ask.read_only => None,
             SessionId::NONE => self.new_local_id(),
-            session => Some(session).filter(|s| self.read_only.clock.knows(*s)),
+            _ if !ask.password_matches => None,
+            it if self.read_only.clock.knows(it) || self.is_surely_local(it) => Some(it),
+            it if self.has_ended_here(it, tree) => {
+                clients.with(ask.client, |c| c.session_refused(it));
+                return;
+            }
+            _ => None,
         };
         // Other sessions are not refused as expired: only the ensemble knows whether they are open.
-        let Some(session) = session.filter(|_| ask.is_new() || ask.password_matches) else {
+        let Some(session) = session else {
             clients.with(ask.client, |c| c.close(CloseReason::ReadOnly));
             return;
         };
@@ -156,6 +168,7 @@ impl Node {
             let closes = op == OpCode::CloseSession;
             if closes {
                 self.read_only.clock.remove(session);
+                self.end_local(session);
             }
             let view = self.view(now, tree, watches);
             clients.with(client, |c| match closes {
@@ -171,6 +184,7 @@ impl Node {
     pub(crate) fn expire_read_only(&mut self, now: Now, clients: &impl Clients) {
         let clock = &mut self.read_only.clock;
         for (session, client) in clock.end_unheard(now.time, AT_ONCE, clients) {
+            self.end_local(session);
             if let Some(client) = client {
                 let reason = CloseReason::SessionExpired(session);
                 clients.with(client, |c| c.close(reason));

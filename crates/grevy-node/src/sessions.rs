@@ -39,7 +39,7 @@ impl Node {
             return;
         }
         match ask.session {
-            _ if self.service == Service::ReadOnly => self.open_read_only(now, clients, ask),
+            _ if self.service == Service::ReadOnly => self.open_read_only(now, tree, clients, ask),
             SessionId::NONE if self.has_local_sessions() => {
                 self.open_local(now, tree, clients, ask);
             }

@@ -23,13 +23,6 @@ pub struct Connect {
     pub read_only: bool,
 }
 
-impl Connect {
-    /// Whether the client asks for a new session.
-    pub(crate) fn is_new(&self) -> bool {
-        self.session == SessionId::NONE
-    }
-}
-
 impl Connection {
     pub(super) fn handle_connect<W>(&mut self, frame: &[u8], view: View<'_, W>) -> Action<'static> {
         let mut reader = Reader::new(frame);

@@ -103,6 +103,83 @@ fn read_only_sessions_are_resumed_and_expire_and_others_are_sent_away() {
 }
 
 #[test]
+fn a_client_is_told_that_its_read_only_session_has_expired() {
+    let mut cluster = left_alone();
+    let client = cluster.ask_session(0, SessionId::NONE, true);
+    let session = cluster.session(0, client).unwrap();
+    cluster.run_until("its end", SECONDS, |c| c.closing(0, client).is_some());
+    let back = cluster.ask_session(0, session, true);
+    let refused = Some(CloseReason::SessionRefused(session));
+    assert_eq!(cluster.closing(0, back), refused);
+}
+
+/// Leaves server 0 alone with a local session, which has asked for a znode with these flags at the last moment.
+fn left_with_local_session(flags: i32) -> (Cluster, SessionId) {
+    let mut cluster = Cluster::new(3, 0, 1);
+    cluster.configure(|config| {
+        config.read_only = true;
+        (config.local_sessions, config.upgrade_local_sessions) = (true, true);
+    });
+    cluster.start_all();
+    cluster.all_serve(SECONDS);
+    let client = cluster.connect(0);
+    let session = cluster.session(0, client).unwrap();
+    let create = cluster::create_record("/last", flags);
+    cluster.request(0, client, OpCode::Create, &create);
+    cluster.kill(1);
+    cluster.kill(2);
+    cluster.run_until("read-only", SECONDS, |c| {
+        c.status(0) == Some(Status::ReadOnly)
+    });
+    (cluster, session)
+}
+
+#[test]
+fn a_local_session_reads_on_without_a_leader_and_writes_again_afterwards() {
+    let (mut cluster, session) = left_with_local_session(0);
+    let client = cluster.ask_session(0, session, true);
+    assert!(cluster.is_told_read_only(0, client));
+    for _ in 0..10 {
+        let xid = cluster.request(0, client, OpCode::Exists, &exists("/"));
+        assert_eq!(cluster.replies(0, client), [(xid, ErrorCode::Ok)]);
+        cluster.run_for(Duration::from_secs(3));
+    }
+    cluster.start(1);
+    cluster.run_until("service", SECONDS, |c| c.serves(0) && c.serves(1));
+    cluster.run_for(Duration::from_secs(5));
+    let back = cluster.resume(0, session);
+    cluster.run_until("it is back", SECONDS, |c| c.session(0, back).is_some());
+    cluster.create(0, back, "/after");
+    cluster.run_until("it is there", SECONDS, |c| c.exists(1, "/after"));
+}
+
+#[test]
+fn a_local_session_that_ends_without_a_leader_stays_ended() {
+    for is_closed in [false, true] {
+        let (mut cluster, session) = left_with_local_session(0);
+        let client = cluster.ask_session(0, session, true);
+        assert_eq!(cluster.session(0, client), Some(session));
+        if is_closed {
+            cluster.request(0, client, OpCode::CloseSession, &[]);
+        }
+        cluster.run_until("its end", SECONDS, |c| c.closing(0, client).is_some());
+        cluster.start(1);
+        cluster.run_until("service", SECONDS, |c| c.serves(0) && c.serves(1));
+        let back = cluster.resume(0, session);
+        cluster.run_until("an answer", SECONDS, |c| c.closing(0, back).is_some());
+        let refused = Some(CloseReason::SessionRefused(session));
+        assert_eq!(cluster.closing(0, back), refused);
+    }
+}
+
+#[test]
+fn a_local_session_that_may_have_become_global_is_sent_away_without_a_leader() {
+    let (mut cluster, session) = left_with_local_session(1);
+    let client = cluster.ask_session(0, session, true);
+    assert_eq!(cluster.closing(0, client), Some(CloseReason::ReadOnly));
+}
+
+#[test]
 fn read_only_mode_ends_when_there_is_a_leader() {
     let mut cluster = left_alone();
     let client = cluster.ask_session(0, SessionId::NONE, true);

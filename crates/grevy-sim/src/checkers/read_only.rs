@@ -1,7 +1,7 @@
 //! Read-only mode: a server without a leader serves only clients that accept this (L4). It answers
 //! reads from its own history, which does not change meanwhile and may be undone later (P4, P11,
 //! P29). It refuses all other requests (P10). No other server learns of its sessions, and it serves
-//! no sessions of others (P18, P20).
+//! no earlier sessions except its own local ones (P18, P20).
 
 use super::replay::{Reply, check_still};
 use super::{Case, p29};
@@ -57,14 +57,19 @@ fn spell_of(ctx: &mut Context, server: usize) -> Option<&mut ReadOnlyPeriod> {
 }
 
 /// Checks a session that a connection gets from a server without a leader.
-pub fn attached(ctx: &mut Context, server: usize, link: LinkId, session: i64) {
+pub fn attached(ctx: &mut Context, server: usize, incarnation: u32, link: LinkId, session: i64) {
     ctx.counts.check("P20 read-only");
+    let is_own_local = ctx.history.homes.get(&session) == Some(&incarnation)
+        && !ctx.history.opening.contains(&session);
     let is_of_others =
         ctx.history.opening.contains(&session) || ctx.history.homes.contains_key(&session);
     let Some(spell) = spell_of(ctx, server) else {
         return;
     };
     spell.links.insert(link);
+    if is_own_local {
+        return ctx.counts.did("local sessions resumed without a leader");
+    }
     let is_new = spell.sessions.insert(session);
     let spells = ctx.history.read_only.iter();
     let homes = spells.filter(|spell| spell.sessions.contains(&session));

@@ -399,7 +399,7 @@ impl Server {
             socket.read_only = *service == Service::ReadOnly;
             ctx.history.reached += 1;
             if socket.read_only {
-                read_only::attached(ctx, self.index, link, session.0);
+                read_only::attached(ctx, self.index, self.incarnation, link, session.0);
             } else {
                 local::attached(ctx, self.index, self.incarnation, session.0);
                 // The leader's answer may be for several connections. Use the time of that answer.
