@@ -67,7 +67,7 @@ pub struct Changes {
     /// Znodes that get another access control list.
     pub acl: Changed,
     /// Znodes that stay because of a live session: they are above one of its znodes, or the session
-    /// has a znode in their place.
+    /// has a znode in their place. Also those that keep another kind than in the backup, because they have children.
     pub kept: Changed,
 }
 

@@ -149,9 +149,7 @@ impl<'b> Restorer<'_, 'b> {
         }
         if znode.child_count() > 0 {
             // Its children are as in the backup, or belong to sessions.
-            if wanted.is_none() {
-                self.decision.changes.kept.add(path);
-            }
+            self.decision.changes.kept.add(path);
             return false;
         }
         let count = znode.stat().cversion;

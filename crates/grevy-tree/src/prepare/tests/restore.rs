@@ -260,6 +260,20 @@ fn quotas_come_back_with_their_usage() {
 }
 
 #[test]
+fn a_znode_that_keeps_another_kind_because_of_its_children_is_named() {
+    for child in ["create /a/b", "create /a/e flags=1"] {
+        let mut leader = Leader::new();
+        leader.run("create /a data=x; create /a/b");
+        let backup = Backup::new(copy(&mut leader.tree), "/").unwrap();
+        leader.run("delete /a/b; delete /a; createContainer /a");
+        leader.run(child);
+        let comparison = leader.pending.compare();
+        let (_, changes) = leader.restore(&backup, comparison);
+        assert_eq!(changes.kept.first, ["/a".into()], "{child}");
+    }
+}
+
+#[test]
 fn changes_are_counted_and_named() {
     let mut leader = Leader::new();
     leader.run("create /a; create /b; create /live");
