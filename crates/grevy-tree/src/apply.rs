@@ -28,6 +28,8 @@ const LONGEST: usize = 1024;
 const UNLISTED: usize = 64 << 10;
 /// Bytes that a slice frees, or copies for a snapshot, before it ends.
 const MOST_MOVED: i64 = 2 << 20;
+/// Most parts of a restore with new access control lists that is applied in one step.
+const FEW_PARTS: usize = 16;
 
 /// The result of an applied transaction, as its reply needs it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,14 +73,14 @@ pub struct Progress {
     set_aside: Option<BTreeSet<u32>>,
     /// The [number](Znode::number) from which on the session's other znodes are yet to be deleted.
     next_other: u32,
-    sets_acl: bool,
+    /// Whether the transaction is applied in one step, and nobody reads before its end.
+    is_one_step: bool,
 }
 
 impl Progress {
-    /// Whether others may read the tree before [`Tree::finish`]. A new access control list in a multi leaves no trace
-    /// by which they could tell the change.
+    /// Whether others may read the tree before [`Tree::finish`].
     pub fn may_pause(&self) -> bool {
-        !self.sets_acl
+        !self.is_one_step
     }
 }
 
@@ -160,6 +162,9 @@ impl Tree {
     /// Ends a transaction behind its last slice: now everybody may see its changes.
     pub fn finish(&mut self, header: &TxnHeader) {
         self.half_applied = false;
+        if !self.with_new_lists.is_empty() {
+            self.with_new_lists.clear();
+        }
         self.last_zxid = self.last_zxid.max(header.zxid);
     }
 
@@ -172,7 +177,7 @@ impl Tree {
     /// path: whether there is a znode, its data, its metadata and the names of its children.
     ///
     /// A transaction leaves its zxid at each znode that it changes, and at the parent of each that
-    /// it deletes. It leaves none where it changes access control lists, so it is not sliced then,
+    /// it deletes. It leaves none where it changes access control lists, so these znodes are noted,
     /// and none at the usage of quotas. Long paths count as changed, because each znode above a missing
     /// one is looked up.
     pub fn is_untouched_at(&self, path: &str) -> bool {
@@ -186,7 +191,8 @@ impl Tree {
         loop {
             if let Some(id) = self.find(path) {
                 let stat = self.arena.node(id).stat();
-                return stat.czxid.max(stat.mzxid).max(stat.pzxid) <= self.last_zxid;
+                let last = stat.czxid.max(stat.mzxid).max(stat.pzxid);
+                return last <= self.last_zxid && !self.with_new_lists.contains(&id);
             }
             match split_last(path) {
                 Some((parent, _)) => path = parent,
@@ -209,15 +215,16 @@ impl Tree {
     ) -> Option<Applied> {
         let results = &mut progress.results;
         if results.is_empty() {
-            let mut has_failed = false;
+            let (mut has_failed, mut sets_acl) = (false, false);
             for part in parts {
                 has_failed |= matches!(part, Txn::Error(_));
-                progress.sets_acl |= matches!(part, Txn::SetAcl(_));
+                sets_acl |= matches!(part, Txn::SetAcl(_));
             }
             if has_failed {
                 return Some(Applied::Multi(failed(parts)));
             }
-            if progress.sets_acl {
+            progress.is_one_step = sets_acl && parts.len() <= FEW_PARTS;
+            if progress.is_one_step {
                 most = usize::MAX;
                 is_full = &|_| false;
             }
@@ -420,6 +427,9 @@ impl Tree {
         let id = self.find_at(path, zxid).ok_or(ErrorCode::NoNode)?;
         self.preserve(id);
         self.replace_acl(id, &set.acl);
+        if self.half_applied {
+            self.with_new_lists.insert(id);
+        }
         self.update_stat(id, path, |stat| stat.aversion = set.version);
         Ok(Znode::new(self, id).stat())
     }

@@ -43,6 +43,8 @@ pub struct Tree {
     pub(crate) last_zxid: Zxid,
     /// Whether a transaction behind `last_zxid` is applied in part.
     pub(crate) half_applied: bool,
+    /// The znodes to which that part has given other access control lists. Their zxids do not show this.
+    pub(crate) with_new_lists: BTreeSet<u32>,
     digest: i64,
     pub(crate) foreign: Option<Foreign>,
     /// Whether a znode whose path is not ASCII has changed since a digest agreed with another server's.
@@ -107,6 +109,7 @@ impl Tree {
             hasher: PathHasher::new(config.hash_seed),
             last_zxid: Zxid::ZERO,
             half_applied: false,
+            with_new_lists: BTreeSet::new(),
             digest: 0,
             foreign: None,
             has_strange_changes: true,

@@ -455,6 +455,31 @@ fn seen(tree: &Tree, path: &str) -> Option<(Stat, Vec<u8>, Vec<String>)> {
 }
 
 #[test]
+fn a_long_multi_with_a_new_access_control_list_is_applied_in_slices() {
+    let mut tree = tree();
+    let before = Txn::Multi(["/a", "/b", "/c"].map(|it| create(it, PERSISTENT)).into());
+    apply(&mut tree, 5, 5, &before);
+    let mut parts = vec![set_acl("/a", "new", 1)];
+    parts.extend((1..100).map(|version| set_data("/b", b"new", version)));
+    let txn = Txn::Multi(parts);
+    let (header, mut progress) = (header_of(6, 5, &txn), Progress::default());
+    let mut slice = |tree: &mut Tree, most| {
+        let applied = tree.apply_slice(&header, &txn, &mut progress, most, &mut |_| {});
+        (applied.is_some(), progress.may_pause())
+    };
+    let untouched = |tree: &Tree| ["/a", "/a/x", "/c"].map(|it| tree.is_untouched_at(it));
+    assert_eq!(slice(&mut tree, 1), (false, true));
+    assert_eq!(untouched(&tree), [false, false, true]);
+    assert_eq!(slice(&mut tree, 100), (true, true));
+    assert_eq!(untouched(&tree), [false, false, true]);
+    tree.finish(&header);
+    let next = Txn::Multi(vec![set_data("/b", b"", 100), set_data("/b", b"", 101)]);
+    let (header, mut progress) = (header_of(7, 5, &next), Progress::default());
+    tree.apply_slice(&header, &next, &mut progress, 1, &mut |_| {});
+    assert_eq!(untouched(&tree), [true; 3]);
+}
+
+#[test]
 fn a_half_applied_transaction_tells_what_it_has_left_alone() {
     let mut tree = tree();
     let before = Txn::Multi(vec![
