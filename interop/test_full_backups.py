@@ -1,5 +1,6 @@
-"""Backups in a folder whose disk is full."""
+"""Backups and restores on disks that are full."""
 
+import json
 import os
 from collections.abc import Callable
 from pathlib import Path
@@ -48,3 +49,25 @@ def test_full_disk_spoils_no_backup(new_server: NewServer, tmp_path: Path, log: 
         after = run_grevy(server, {}, *command)
         assert after.returncode == 0, after.stderr
         assert "deleted" in after.stdout
+
+
+def test_restore_without_room_for_its_versions_is_refused(new_server: NewServer, tmp_path: Path) -> None:
+    """Each znode comes back by a create and a set, so the changes take twice as much as the paths: 20 MB."""
+    config = {"admin.enableServer": "true", "admin.serverAddress": "127.0.0.1", "admin.serverPort": str(free_port())}
+    port = f"--admin-port={config['admin.serverPort']}"
+    with Tmpfs(tmp_path / "logs", "200m") as disk:
+        more = {"admin.rateLimiterIntervalInMS": "0", "dataLogDir": str(disk.folder / "logs"), "preAllocSize": "64"}
+        server = new_server(config | more).start()
+        with kazoo(server) as client:
+            paths = [f"/{number:020000}" for number in range(500)]
+            for path in paths:
+                client.set(client.create(path), b"x")
+            made = run_grevy(server, {}, "backup", str(tmp_path / "backups"), port, "--no-log", "--output", "json")
+            for path in paths:
+                client.delete(path)
+            filler = disk.fill()
+            os.truncate(filler, filler.stat().st_size - 18_000_000)
+            refused = run_grevy(server, {}, "restore", json.loads(made.stdout)["file"], port, "--yes")
+            assert refused.returncode != 0 and "the changes need more" in refused.stderr, refused.stderr
+            client.create("/after")
+        server.kill()

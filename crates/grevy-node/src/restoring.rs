@@ -30,7 +30,7 @@ pub enum RestoreError {
     NewEpoch,
     /// Another restore has begun, or this server has lost its leadership for a moment.
     Interrupted,
-    /// The transaction would be longer than [`MAX_RESTORE`].
+    /// The transaction would be longer than [`MAX_RESTORE`], or than its [room](Node::restore_within).
     TooLong,
     /// ZooKeeper's own servers follow, which cannot take such a restore.
     ForOthers,
@@ -89,6 +89,8 @@ struct Limits {
     may_be_long: bool,
     /// The longest entry that other servers take, in bytes.
     usual: usize,
+    /// The longest entry that is accepted at all.
+    most: usize,
 }
 
 impl DryRun {
@@ -128,7 +130,7 @@ impl Limits {
         encode_entry(&context.header(txn), txn, *digest, &mut entry);
         let has_acl = || parts.iter().any(|part| matches!(part, Txn::SetAcl(_)));
         match entry.len() {
-            len if len > MAX_RESTORE => Err(RestoreError::TooLong),
+            len if len > self.most => Err(RestoreError::TooLong),
             len if !self.may_be_long && (len > self.usual || has_acl()) => {
                 Err(RestoreError::ForOthers)
             }
@@ -199,6 +201,7 @@ impl Node {
         Limits {
             may_be_long: self.peer.may_restore(),
             usual: self.config.max_entry,
+            most: MAX_RESTORE,
         }
     }
 
@@ -216,6 +219,35 @@ impl Node {
         comparison: Comparison,
         only_asks: bool,
     ) -> Result<Restored, RestoreError> {
+        let room = (!only_asks).then_some(MAX_RESTORE);
+        self.decide_restore(now, tree, backup, comparison, room)
+    }
+
+    /// Like [`Node::restore`], for a log with `room` for so many bytes.
+    ///
+    /// # Errors
+    /// The restore is refused.
+    pub fn restore_within(
+        &mut self,
+        now: Now,
+        tree: &Tree,
+        backup: &Backup,
+        comparison: Comparison,
+        room: usize,
+    ) -> Result<Restored, RestoreError> {
+        self.decide_restore(now, tree, backup, comparison, Some(room))
+    }
+
+    /// Decides a restore, and proposes it if it has `room`. `None`: only says what would change.
+    fn decide_restore(
+        &mut self,
+        now: Now,
+        tree: &Tree,
+        backup: &Backup,
+        comparison: Comparison,
+        room: Option<usize>,
+    ) -> Result<Restored, RestoreError> {
+        let only_asks = room.is_none();
         if self.peer.is_exhausted() {
             self.peer
                 .step_down(now.time, "the zxids of this epoch are used up");
@@ -226,7 +258,8 @@ impl Node {
         }
         let zxid = self.peer.next_zxid();
         let context = context(&self.config.prepare, now, zxid);
-        let (limits, mut entry) = (self.restore_limits(), Ok(None));
+        let (mut limits, mut entry) = (self.restore_limits(), Ok(None));
+        limits.most = limits.most.min(room.unwrap_or(usize::MAX));
         let keeps = |prepared: &Prepared<'_>, _: &Changes| {
             entry = limits.encode(&context, prepared);
             matches!(entry, Ok(Some(_))) && !only_asks
@@ -337,7 +370,13 @@ mod tests {
         ] {
             let (usual, txn) = (1000, Txn::Multi(parts));
             let prepared = Prepared { txn, digest: None };
-            let entry = Limits { may_be_long, usual }.encode(&context, &prepared);
+            let most = MAX_RESTORE;
+            let entry = Limits {
+                may_be_long,
+                usual,
+                most,
+            }
+            .encode(&context, &prepared);
             assert_eq!(entry.map(|entry| entry.is_some()), has_entry);
         }
     }

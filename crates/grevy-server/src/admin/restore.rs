@@ -35,6 +35,8 @@ use wish::Wish;
 const AT_ONCE: u32 = 1000;
 /// Longest time until a proposed restore has taken effect here.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// Bytes that a restore leaves free for the next writes.
+const SPARE: u64 = 1 << 20;
 /// Interval between looks at a leader that may be lost.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
@@ -251,12 +253,13 @@ fn decide(parts: &Parts, wish: &Wish, loaded: Loaded) -> Result<Done, Refusal> {
         }
     }
     let log = &parts.config.storage.data_log_dir;
-    if !wish.only_asks
-        && let Some(free) = replaced::free(log)
-        && let Some(why) = lacks_room(free, comparison.least_len() as u64)
-    {
+    let no_room = |why: String| {
         let text = format!("Nothing has changed: the disk at {} {why}", log.display());
-        return Err(Refusal(StatusCode::INSUFFICIENT_STORAGE, text));
+        Refusal(StatusCode::INSUFFICIENT_STORAGE, text)
+    };
+    let free = replaced::free(log).filter(|_| !wish.only_asks);
+    if let Some(why) = free.and_then(|free| lacks_room(free, comparison.least_len() as u64)) {
+        return Err(no_room(why));
     }
     let (now, counters) = (parts.clock.now(), comparison.low_counters().clone());
     let restored = match wish.only_asks {
@@ -266,9 +269,18 @@ fn decide(parts: &Parts, wish: &Wish, loaded: Loaded) -> Result<Done, Refusal> {
         }
         false => {
             info!("restoring {}; other writes wait meanwhile", wish.top);
-            parts.driver.with_node(|node, _| {
+            // Versions and counters can make the transaction several times as long as the comparison tells.
+            let room = free.unwrap_or(u64::MAX).saturating_sub(SPARE);
+            let room = usize::try_from(room).unwrap_or(usize::MAX);
+            let restored = parts.driver.with_node(|node, _| {
                 let (tree, _long) = parts.tree.read_long();
-                node.restore(now, &tree, &backup, comparison, false)
+                node.restore_within(now, &tree, &backup, comparison, room)
+            });
+            restored.map_err(|error| match free {
+                Some(free) if error == RestoreError::TooLong && room < MAX_RESTORE => {
+                    no_room(shortage(free, "more"))
+                }
+                _ => error.into(),
             })?
         }
     };
@@ -284,15 +296,15 @@ fn decide(parts: &Parts, wish: &Wish, loaded: Loaded) -> Result<Done, Refusal> {
 /// Explains that a log with so many free bytes cannot take a restore of at least `len` bytes. The leader
 /// would stop serving in the middle of it.
 fn lacks_room(free: u64, len: u64) -> Option<String> {
-    let needed = len + len / 2 + (1 << 20);
-    (free < needed).then(|| {
-        format!(
-            "has {} MiB free, and the changes need up to {}. Make room on every server, or restore smaller \
-             subtrees",
-            free >> 20,
-            (needed >> 20) + 1
-        )
-    })
+    let needed = len + len / 2 + SPARE;
+    (free < needed).then(|| shortage(free, &format!("up to {}", (needed >> 20) + 1)))
+}
+
+fn shortage(free: u64, needed: &str) -> String {
+    format!(
+        "has {} MiB free, and the changes need {needed}. Make room on every server, or restore smaller subtrees",
+        free >> 20
+    )
 }
 
 /// Waits until a restore has taken effect here. If the leader is lost before, another one may still
