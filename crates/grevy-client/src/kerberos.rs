@@ -7,7 +7,7 @@ use grevy_kerberos::{Conf, FileLocation, Initiator, LoginOptions, Principal};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, oneshot};
 use tracing::warn;
 
@@ -28,11 +28,31 @@ const PAUSE: Duration = Duration::from_secs(60);
 pub struct Kerberos {
     keeper: Arc<Keeper>,
     /// Held by the one thread that asks KDCs, so that others wait without a thread.
-    asking: Arc<Mutex<()>>,
+    asking: Arc<Mutex<LastRefusal>>,
     /// Held by the one thread that refreshes tickets. No login waits for that thread.
     refreshing: Arc<Mutex<()>>,
     /// The service's name, or its whole principal.
     service: String,
+}
+
+/// The last time at which a KDC has refused the client's secret, and the error.
+#[derive(Debug, Default)]
+struct LastRefusal(Option<(Instant, KeeperError)>);
+
+impl LastRefusal {
+    /// Gets a ticket. After a wrong secret, repeats that error for a while, because further logins could lock the account.
+    fn ask(&mut self, keeper: &Arc<Keeper>, service: &Principal) -> Result<(), KeeperError> {
+        if let Some((at, error)) = &self.0
+            && at.elapsed() < PAUSE
+        {
+            return Err(error.clone());
+        }
+        keeper.ticket(service).map(drop).inspect_err(|error| {
+            if matches!(error, KeeperError::Ticket(it) if it.is_wrong_secret()) {
+                self.0 = Some((Instant::now(), error.clone()));
+            }
+        })
+    }
 }
 
 impl Kerberos {
@@ -160,12 +180,8 @@ impl Kerberos {
     pub(crate) async fn prepare(&self, host: &str) -> io::Result<()> {
         let principal = self.principal(host).map_err(io::Error::other)?;
         if self.keeper.known(&principal).is_some() {
-            // Returns at once, and renews an old ticket.
-            return self
-                .keeper
-                .ticket(&principal)
-                .map(drop)
-                .map_err(io::Error::other);
+            // An old ticket is renewed once there is a connection.
+            return Ok(());
         }
         let keeper = self.keeper.clone();
         let silence = format!(
@@ -174,18 +190,15 @@ impl Kerberos {
         );
         let turn = self.asking.clone();
         let asking = async {
-            let turn = turn.lock_owned().await;
-            let ask = move || {
-                let _turn = turn;
-                keeper.ticket(&principal)
-            };
+            let mut turn = turn.lock_owned().await;
+            let ask = move || turn.ask(&keeper, &principal);
             tokio::task::spawn_blocking(ask).await
         };
         // The thread goes on, and the next attempt finds the ticket.
         let ticket = tokio::time::timeout(PATIENCE, asking).await;
         let ticket = ticket.map_err(|_| io::Error::other(silence))?;
         let ticket = ticket.map_err(io::Error::other)?;
-        ticket.map(drop).map_err(io::Error::other)
+        ticket.map_err(io::Error::other)
     }
 }
 

@@ -10,6 +10,8 @@ use grevy_proto::jute::frame;
 use grevy_proto::reply::ReplyHeader;
 use grevy_proto::request::RequestHeader;
 use grevy_proto::{Decode, Encode, Reader, SessionId, Zxid};
+use std::net::{SocketAddr, UdpSocket};
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
 const LONG: Duration = Duration::from_secs(20);
@@ -70,6 +72,10 @@ async fn serve(mut stream: DuplexStream, host: TestHost) -> io::Result<()> {
 fn login(kdc: &Kdc, password: String) -> Kerberos {
     // Another program may have the same port for UDP.
     let address = (0..20).find_map(|_| listen(kdc.clone()).ok()).unwrap();
+    login_at(address, password)
+}
+
+fn login_at(address: SocketAddr, password: String) -> Kerberos {
     let conf =
         format!("[libdefaults]\ndefault_realm = EX\n[realms]\nEX = {{\nkdc = {address}\n}}\n");
     let conf = Conf::parse(&conf).unwrap();
@@ -111,4 +117,31 @@ async fn a_wrong_password_is_not_repeated_in_the_background() {
     let login = login(&Kdc::new("EX", system::now()), "wrong".to_owned());
     let task = login.keep_fresh(vec!["a:1".parse().unwrap()]);
     tokio::time::timeout(LONG, task).await.expect("an end");
+}
+
+#[tokio::test]
+async fn a_wrong_password_is_not_repeated_for_each_attempt_to_connect() {
+    static REQUESTS: AtomicUsize = AtomicUsize::new(0);
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let login = login_at(socket.local_addr().unwrap(), "wrong".to_owned());
+    std::thread::spawn(move || -> io::Result<()> {
+        let (kdc, mut request) = (Kdc::new("EX", system::now()), [0; 2048]);
+        loop {
+            let (len, client) = socket.recv_from(&mut request)?;
+            REQUESTS.fetch_add(1, SeqCst);
+            socket.send_to(&kdc.answer(&request[..len]), client)?;
+        }
+    });
+    // A slow machine may not have the answer in time.
+    while login
+        .prepare("a")
+        .await
+        .unwrap_err()
+        .to_string()
+        .contains("not answered yet")
+    {}
+    let requests = REQUESTS.load(SeqCst);
+    let error = login.prepare("b").await.unwrap_err().to_string();
+    assert!(error.contains("password"), "{error}");
+    assert_eq!(REQUESTS.load(SeqCst), requests);
 }

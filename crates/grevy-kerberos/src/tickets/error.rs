@@ -54,6 +54,15 @@ pub enum TicketError {
 
 #[cfg(feature = "std")]
 impl TicketError {
+    /// Whether the client's password or key is wrong.
+    pub fn is_wrong_secret(&self) -> bool {
+        match self {
+            Self::WrongSecret { .. } => true,
+            Self::Refused(refusal) => refusal.code == code::WRONG_KEY,
+            _ => false,
+        }
+    }
+
     /// Whether the KDC says that the service does not exist.
     pub(crate) fn is_unknown_service(&self) -> bool {
         matches!(self, Self::Refused(refusal) if refusal.code == code::UNKNOWN_SERVICE)
