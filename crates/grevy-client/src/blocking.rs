@@ -224,16 +224,18 @@ impl Drop for Inner {
         let session = self.session.clone();
         let close = async move { tokio::time::timeout(CLOSING, session.close()).await };
         match Handle::try_current() {
-            Err(_) => drop(self.thread.wait(close)),
-            // A runtime's thread must not block. The session's thread closes the session and ends
-            // by itself.
-            Ok(_) => {
+            Err(error) if error.is_missing_context() => drop(self.thread.wait(close)),
+            context => {
                 let stop = self.thread.stop.take();
-                self.thread.thread.take();
                 self.thread.handle.spawn(async move {
                     drop(close.await);
                     drop(stop);
                 });
+                // A runtime's thread must not block, so the session's thread ends by itself. A thread that
+                // has already dropped its thread-local values cannot run futures, but can wait for that end.
+                if context.is_ok() {
+                    self.thread.thread.take();
+                }
             }
         }
     }

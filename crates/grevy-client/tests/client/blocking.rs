@@ -3,7 +3,7 @@
 use grevy_client::blocking::{Client, pipelined};
 use grevy_client::{CreateOptions, Error, SessionState};
 use grevy_testing::TestServer;
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
@@ -32,6 +32,23 @@ fn requests_of_many_threads_are_answered_in_order() {
     });
     let (_, stat) = client.wait(client.get_data("/n")).expect("it is read");
     assert_eq!(stat.version, 200);
+}
+
+#[test]
+fn a_client_in_a_thread_local_ends_its_session_with_the_thread() {
+    thread_local!(static CLIENT: OnceCell<Client> = const { OnceCell::new() });
+    let server = TestServer::new("blocking-thread-local");
+    let address = server.address.to_string();
+    let work = move || {
+        CLIENT.with(|cell| {
+            let client = cell.get_or_init(|| Client::connect(&address).expect("a session"));
+            let created = client.create("/e", b"", &CreateOptions::ephemeral());
+            client.wait(created).expect("it is created");
+        });
+    };
+    std::thread::spawn(work).join().expect("no panic");
+    let other = connect(&server);
+    assert_eq!(other.wait(other.exists("/e")), Ok(None));
 }
 
 #[test]
