@@ -31,6 +31,8 @@ pub(super) struct Patience {
     /// Last time that an answer, or a part of one, arrived. Requests wait behind each other, so
     /// their time begins again.
     answered_at: Time,
+    /// Last time that a request of the application got its answer.
+    served_at: Time,
     /// Reasons why the last round of attempts failed; `None` while a server serves the session.
     pub unreachable: Option<Arc<str>>,
 }
@@ -40,6 +42,7 @@ impl Patience {
         Self {
             limit: None,
             answered_at: now,
+            served_at: now,
             unreachable: None,
         }
     }
@@ -47,6 +50,11 @@ impl Patience {
     /// Notes that the server is answering.
     pub fn answered(&mut self, now: Time) {
         self.answered_at = now;
+    }
+
+    /// Notes that a request of the application has got its answer.
+    pub fn served(&mut self, now: Time) {
+        self.served_at = now;
     }
 
     pub fn is_limited(&self) -> bool {
@@ -67,8 +75,8 @@ impl<T> Session<T> {
     /// The request may itself be the reason for each loss. Answers to the client's own requests on the new connections must not
     /// renew its time for ever.
     pub(super) fn can_ask_again(&self, asked: &mut Asked<T>, now: Time) -> bool {
-        let first_lost = *asked.first_lost.get_or_insert(now);
-        self.patience.limit.is_some_and(|it| now < first_lost + it)
+        let since = (*asked.first_lost.get_or_insert(now)).max(self.patience.served_at);
+        self.patience.limit.is_some_and(|it| now < since + it)
             && !self.is_closing
             && asked.token.is_some()
             && !asked.request.is_write()

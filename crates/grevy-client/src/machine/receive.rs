@@ -131,6 +131,9 @@ impl<T> Session<T> {
             format!("the server answered request {xid} before older ones")
         })?;
         self.patience.answered(now);
+        if token.is_some() {
+            self.patience.served(now);
+        }
         if header.zxid > Zxid::ZERO {
             self.last_zxid = header.zxid;
             self.heard.reply(header.zxid);

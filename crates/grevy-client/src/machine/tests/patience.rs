@@ -107,6 +107,23 @@ fn time_begins_again_with_each_answer() {
 }
 
 #[test]
+fn a_read_outlasts_several_connections_while_earlier_ones_are_answered() {
+    let mut driver = patient();
+    driver.connect(false);
+    (1..=5).for_each(|token| driver.request(OpCode::GetData, token));
+    for _ in 0..4 {
+        let is_reply = |it: &Action<u32>| matches!(it, Action::Reply(..));
+        driver.actions();
+        driver.sent_ops();
+        assert!(!driver.lose().iter().any(is_reply));
+        driver.connect(false);
+        let first = driver.sent_ops()[0].0;
+        driver.now = driver.now + LIMIT / 2;
+        driver.reply(first, 1, 0);
+    }
+}
+
+#[test]
 fn a_server_that_answers_only_pings_is_given_up() {
     let mut driver = patient();
     driver.connect(false);
