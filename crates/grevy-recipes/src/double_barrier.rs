@@ -10,7 +10,8 @@
 //!
 //! To leave:
 //!
-//! 1. List the members. Only these count from now on; later ones come for the next time.
+//! 1. List the members. Only these count from now on; later ones come for the next time. A member that
+//!    found the barrier open is out at once if that `ready` is gone.
 //! 2. Look which of them are left. If there is none, this member is out. If it is the only one, it
 //!    deletes its znode and `ready` in one transaction, and is out.
 //! 3. Otherwise the member with the smallest name waits until the one with the greatest is gone. All
@@ -24,7 +25,7 @@
 //!
 //! **Session loss.** When a member's session ends, its znode goes. Those who leave do not wait for
 //! it, and those who enter need somebody else. Members that are in stay in. The lost member itself
-//! gets an error. If all members that are in are lost, `ready` stays: the barrier is open to the
+//! gets an error. If all members that are in are lost or dropped, `ready` stays: the barrier is open to the
 //! next ones, until one of them leaves.
 //!
 //! **Cost.** For n members: 2n + 1 writes, a few reads for each member, and about 4n lists of up to n names.
@@ -74,6 +75,8 @@ pub struct DoubleBarrier {
 pub struct Inside {
     barrier: DoubleBarrier,
     hold: Hold,
+    /// The transaction that had opened the barrier before this member came. The others may leave without counting such a member.
+    came_after: Option<Zxid>,
 }
 
 impl DoubleBarrier {
@@ -123,8 +126,10 @@ impl DoubleBarrier {
                 }
                 // `ready` did exist, even if a member has begun to leave and removed it.
             }
+            let opened = stat.map(|stat| stat.czxid);
             return Ok(Inside {
                 barrier: self.clone(),
+                came_after: opened.filter(|opened| *opened < hold.token()),
                 hold,
             });
         }
@@ -203,13 +208,21 @@ impl Inside {
     /// # });
     /// ```
     pub async fn leave(self) -> Result<(), Error> {
-        let Self { barrier, hold } = self;
+        let Self {
+            barrier,
+            hold,
+            came_after,
+        } = self;
         let own = name(hold.path()).to_owned();
-        let mut hold = Some(hold);
         // Later members come for the next time: nobody is out yet, because this member's znode
         // exists.
         let members = barrier.present().await?;
         let opened = barrier.opened().await?;
+        if came_after.is_some() && came_after != opened {
+            // The round is over, and the present members have come for the next one.
+            return hold.release().await;
+        }
+        let mut hold = Some(hold);
         loop {
             let mut names = barrier.present().await?;
             names.retain(|name| members.binary_search(name).is_ok());

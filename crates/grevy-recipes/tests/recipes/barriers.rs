@@ -141,3 +141,22 @@ async fn nobody_waits_for_a_member_that_is_gone() {
         assert!(theirs.leave().await.unwrap_err().ends_session());
     }
 }
+
+#[tokio::test]
+async fn a_member_that_came_late_for_a_round_does_not_wait_for_those_of_the_next() {
+    let server = TestServer::new("double-barrier-late");
+    let client = server.client().await;
+    let ready = Barrier::new(&client, "/barrier/ready");
+    ready.raise().await.unwrap();
+    let late = DoubleBarrier::new(&client, "/barrier", 3).enter().await;
+    ready.lift().await.unwrap();
+    let options = grevy_client::CreateOptions::ephemeral();
+    client.create("/barrier/next", b"", &options).await.unwrap();
+    let mut leaving = pin!(late.unwrap().leave());
+    for _ in 0..20 {
+        if let Poll::Ready(left) = step(&client, leaving.as_mut()).await {
+            return left.unwrap();
+        }
+    }
+    panic!("the member waits");
+}
