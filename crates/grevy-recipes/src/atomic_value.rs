@@ -11,6 +11,9 @@
 //!
 //! **Cost.** One read and one write without competition. Under heavy competition, most attempts
 //! fail: use a [`Lock`](crate::Lock) then.
+//!
+//! **Give other recipes paths of their own.** A lock at the value's path or below makes the znode a container if it comes first.
+//! The servers remove an empty container, and the value with it.
 
 use crate::parents::{ensure, parent};
 use crate::patience::patient;

@@ -3,6 +3,7 @@
 //!
 //! The number is an [`AtomicValue`], which determines the protocol, **session loss** and **cost**.
 //! If an answer is lost, it is unknown whether the change was counted, and it is not counted again.
+//! Put no other recipe at the counter's path or below: the servers could then remove the znode with the number.
 
 use crate::atomic_value::AtomicValue;
 use grevy_client::{Client, Error};

@@ -107,8 +107,18 @@ impl LeaderObserver {
                 watch.wait().await?;
                 self.watch = None;
             }
+            let is_resumed = self.looking.has_begun();
             let begin = || look(self.contest.clone());
-            let (leader, watch) = self.looking.finish_or(begin).await?;
+            let (leader, mut watch) = self.looking.finish_or(begin).await?;
+            // The answer for a cancelled call may be long out of date.
+            tokio::select! {
+                biased;
+                changed = watch.wait(), if is_resumed => {
+                    changed?;
+                    continue;
+                }
+                () = std::future::ready(()) => {}
+            }
             self.watch = Some(watch);
             let leader = leader.map(|leader| self.as_told_before(leader));
             if self.told.as_ref() != Some(&leader) {

@@ -72,7 +72,8 @@ impl LeaderSelector {
     ///
     /// The work goes on as long as nobody else can lead. That is about seven tenths of the session
     /// timeout, counted from the last answer of the servers. `step` is the longest time that the
-    /// work may take from one `await` to the next. The work is dropped that much earlier.
+    /// work may take from one `await` to the next. The work is dropped that much earlier, but by
+    /// no more than half of the session timeout that the server has granted. A longer step can overlap with the next leader's work.
     ///
     /// ```
     /// # grevy_testing::run(async |client| {

@@ -107,6 +107,19 @@ async fn an_observer_sees_the_leader() {
 }
 
 #[tokio::test]
+async fn an_observer_names_no_leader_that_has_left_since_a_cancelled_call() {
+    let server = TestServer::new("cancel-old-leader");
+    let client = server.client().await;
+    let office = LeaderLatch::new(&client, "/e", "old").lead().await.unwrap();
+    let mut observer = LeaderObserver::new(&client, "/e");
+    for _ in 0..2 {
+        assert!(step(&client, pin!(observer.next())).await.is_pending());
+    }
+    office.release().await.unwrap();
+    assert_eq!(observer.next().await.unwrap(), None);
+}
+
+#[tokio::test]
 async fn a_tenure_is_renewed_and_sees_its_end() {
     let server = TestServer::new("cancel-tenure");
     let connector = server.connector().session_timeout(Duration::from_secs(4));
