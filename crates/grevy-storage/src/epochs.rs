@@ -250,6 +250,21 @@ impl Epochs {
         Ok(())
     }
 
+    /// Saves the promise to a leader (`accepted`) before the epoch of the history (`current`). A recovery while the server runs may have
+    /// [entered](Epochs::catch_up) a later epoch than the caller knows of, which stays.
+    pub fn save(&mut self, accepted: Epoch, current: Epoch) -> Result<(), EpochError> {
+        let promises = accepted != self.accepted;
+        if promises {
+            self.set_accepted(accepted)?;
+        }
+        // A leader of the same epoch may have completed an incomplete history; saving the epoch again
+        // records that.
+        if current > self.current || (self.is_incomplete() && !promises) {
+            self.set_current(current.max(self.current))?;
+        }
+        Ok(())
+    }
+
     fn write_current(&mut self, epoch: Epoch) -> Result<(), EpochError> {
         self.check(EpochFile::Current, self.current, epoch)?;
         self.write(EpochFile::Current, epoch)?;
@@ -452,6 +467,15 @@ mod tests {
 
     fn stored(disk: &MemDisk, file: EpochFile) -> Option<Stored> {
         read(disk, Path::new(DIR), file).ok()?
+    }
+
+    #[test]
+    fn a_promise_is_saved_although_a_recovery_has_entered_a_later_epoch_than_the_caller_knows() {
+        let (_, mut epochs) = scene();
+        epochs.catch_up(Zxid::new(Epoch(4), 1)).unwrap();
+        epochs.save(Epoch(5), Epoch(3)).unwrap();
+        assert_eq!((epochs.accepted(), epochs.current()), (Epoch(5), Epoch(4)));
+        assert!(epochs.save(Epoch(4), Epoch(4)).is_err());
     }
 
     #[test]

@@ -19,8 +19,8 @@ use crate::storage::recovery::Files;
 use crate::storage::shared::Shared;
 use crate::storage::snapshot_thread::Snapshotter;
 use crate::time_slice;
+use grevy_proto::Zxid;
 use grevy_proto::restore::is_restore;
-use grevy_proto::{Epoch, Zxid};
 use grevy_storage::epochs::EpochError;
 use grevy_storage::{Epochs, Log, LogError};
 use rewrite::{RewriteError, Truncated};
@@ -293,7 +293,7 @@ fn write(
             }
             LogItem::SaveEpochs { accepted, current } => {
                 save_origin(shared, &mut files.epochs)?;
-                save_epochs(&mut files.epochs, accepted, current)?;
+                files.epochs.save(accepted, current)?;
                 shared.node.epochs_saved(accepted, current);
             }
             LogItem::Truncate { to, rebuild } => {
@@ -357,7 +357,7 @@ fn append(
     // A server that runs alone begins an epoch when the counter of the last one is used up. The
     // epoch files must say so before the log has an entry of it.
     if shared.is_alone() && zxid.epoch() > files.epochs.current() {
-        save_epochs(&mut files.epochs, zxid.epoch(), zxid.epoch())?;
+        files.epochs.save(zxid.epoch(), zxid.epoch())?;
     }
     files.log.append(zxid, entry)?;
     *unsynced = Some(Unsynced {
@@ -374,20 +374,6 @@ fn append(
 /// Saves which history this is and who must agree on it, before the epoch in which they do.
 fn save_origin(shared: &Shared, epochs: &mut Epochs) -> Result<(), EpochError> {
     origin::save(epochs, &shared.node.origin())
-}
-
-/// Saves the promise to a leader (`accepted`) before the epoch of its history (`current`).
-fn save_epochs(epochs: &mut Epochs, accepted: Epoch, current: Epoch) -> Result<(), EpochError> {
-    let promises = accepted != epochs.accepted();
-    if promises {
-        epochs.set_accepted(accepted)?;
-    }
-    // A leader of the same epoch may have completed an incomplete history; saving the epoch again
-    // records that.
-    if current != epochs.current() || (epochs.is_incomplete() && !promises) {
-        epochs.set_current(current)?;
-    }
-    Ok(())
 }
 
 fn commit(shared: &Arc<Shared>, log: &mut Log, unsynced: Option<Unsynced>) -> Result<(), LogError> {

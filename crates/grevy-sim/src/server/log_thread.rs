@@ -332,14 +332,7 @@ impl Server {
         let forgets = ctx.options.bug == Some(Bug::ForgetsEpochs);
         if !forgets {
             save_origin(epochs, &origin)?;
-        }
-        let promises = accepted > epochs.accepted();
-        if promises && !forgets {
-            epochs.set_accepted(accepted).map_err(|e| e.to_string())?;
-        }
-        let completes = epochs.is_incomplete() && !promises;
-        if (current > epochs.current() || completes) && !forgets {
-            epochs.set_current(current).map_err(|e| e.to_string())?;
+            epochs.save(accepted, current).map_err(|e| e.to_string())?;
         }
         p25::saved(ctx, self.index, accepted, current);
         let now = self.now_of(ctx);
