@@ -1,6 +1,6 @@
 //! Tests a member beside a voter that the test plays packet by packet. The third voter is down.
 
-use crate::client::receive;
+use crate::client::{Client, connect_frame, receive};
 use crate::ports::ports;
 use crate::test_server::{PATIENCE, TestServer};
 use grevy_proto::election::{Hello, Notification, PeerState};
@@ -9,6 +9,7 @@ use grevy_proto::txn::{Txn, TxnEntry, TxnHeader};
 use grevy_proto::{Encode, Epoch, OpCode, ServerId, SessionId, Xid, Zxid};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::sync::atomic::Ordering;
 
 const TESTED: ServerId = ServerId(1);
 const PLAYED: ServerId = ServerId(2);
@@ -23,8 +24,12 @@ impl Link {
     }
 
     fn send(&mut self, packet: &Packet) {
+        self.send_together(std::slice::from_ref(packet));
+    }
+
+    fn send_together(&mut self, packets: &[Packet]) {
         let mut bytes = Vec::new();
-        packet.encode(&mut bytes);
+        packets.iter().for_each(|packet| packet.encode(&mut bytes));
         self.0.write_all(&bytes).expect("the server reads");
     }
 
@@ -138,8 +143,12 @@ impl Voter {
 }
 
 fn new_session(zxid: Zxid) -> Packet {
+    opening_of(SessionId(zxid.0), zxid)
+}
+
+fn opening_of(session: SessionId, zxid: Zxid) -> Packet {
     let header = TxnHeader {
-        session: SessionId(zxid.0),
+        session,
         cxid: Xid(0),
         zxid,
         time: 1,
@@ -174,4 +183,41 @@ fn a_leader_loads_unapplied_transactions_for_the_snapshot_of_a_needed_voter() {
         voter.follow(Epoch(4), further),
         Some(Packet::Snap(unapplied))
     );
+}
+
+#[test]
+fn a_ping_right_behind_the_end_of_a_join_is_answered_with_all_sessions() {
+    let (mut voter, server) = Voter::beside_new_server("early-ping");
+    let mut link = voter.lead(Epoch(1));
+    link.send(&Packet::UpToDate);
+    let serves = || server.parts.driver.serving.load(Ordering::SeqCst);
+    server.wait_until(serves, "the server serves");
+    let mut stream = TcpStream::connect(server.address).expect("the port is open");
+    stream
+        .write_all(&connect_frame(PATIENCE))
+        .expect("it is sent");
+    let Some(Packet::Request(opening)) = link.wait_for(|it| matches!(it, Packet::Request(_)))
+    else {
+        panic!("the server asks for a session");
+    };
+    let zxid = Zxid::new(Epoch(1), 1);
+    link.send(&opening_of(opening.session, zxid));
+    link.wait_for_ack(zxid);
+    link.send(&Packet::Commit(zxid));
+    let _client = Client::connected(stream);
+    let ping = Packet::Ping { zxid, heard: None };
+    let is_named = |link: &mut Link| match link.wait_for(|it| matches!(it, Packet::Ping { .. })) {
+        Some(Packet::Ping { heard, .. }) => {
+            heard.iter().flatten().any(|it| it.0 == opening.session)
+        }
+        _ => panic!("the server answers"),
+    };
+    while {
+        link.send(&ping);
+        is_named(&mut link)
+    } {}
+    drop(link);
+    let mut link = voter.lead(Epoch(2));
+    link.send_together(&[Packet::UpToDate, ping]);
+    assert!(is_named(&mut link));
 }
