@@ -441,7 +441,8 @@ impl Clients for ClientAccess<'_> {
     }
 
     fn drops_stale(&self, id: ClientId) -> bool {
-        self.at(id, |client| client.drops_stale_handshake()) != Some(false)
+        self.with(id, |it| it.closing().is_some()) != Some(false)
+            || self.at(id, |client| client.drops_stale_handshake()) != Some(false)
     }
 
     fn heard(&self, id: ClientId) -> Option<Time> {

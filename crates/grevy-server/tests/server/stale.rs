@@ -3,7 +3,7 @@
 use crate::client::{Client, request_frame};
 use crate::pings::block_long_requests;
 use crate::test_server::TestServer;
-use grevy_node::CloseReason;
+use grevy_node::{Clients as _, CloseReason};
 use grevy_proto::multi::{MultiOp, encode_multi};
 use grevy_proto::request::SetData;
 use grevy_proto::{Decode as _, ErrorCode, OpCode, Stat, Xid};
@@ -135,4 +135,17 @@ fn an_ended_connection_loses_its_socket_although_its_long_request_waits() {
     served.abort();
     drop(served);
     client.wait_for_end();
+}
+
+/// The node would ask the leader for the session of such a connection, and take the session from its next server.
+#[test]
+fn a_closing_connection_counts_as_over_although_its_client_has_not_hung_up() {
+    let server = TestServer::new("stale-closing", "");
+    let _client = Client::connect(server.address);
+    let served = server.parts.serving.clients.all().remove(0);
+    let driver = &server.parts.driver;
+    let is_over = || driver.with_node(|_, clients| clients.drops_stale(served.id()));
+    assert!(!is_over());
+    served.wire().conn.close(CloseReason::NotServing);
+    assert!(is_over());
 }
