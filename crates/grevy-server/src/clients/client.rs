@@ -31,6 +31,7 @@ use crate::clients::backlog::Held;
 use crate::clients::intake::Intake;
 use crate::clients::shared::Shared;
 use crate::clients::socket_memory::{Buffers, Output};
+use crate::clients::unsent::unsent;
 use crate::clients::uploads::Kind;
 use crate::load::Asker;
 use crate::printable::shortened;
@@ -422,11 +423,13 @@ impl Client {
         let Some(mut wire) = self.wire_soon() else {
             return false;
         };
-        if !wire.has_output() {
+        if (wire.conn.closing()).is_some_and(CloseReason::leaves_session_unserved) {
+            if wire.has_output() || unsent(&self.socket).is_some_and(|bytes| bytes > 0) {
+                self.end_with_reset();
+            }
             return false;
         }
-        if (wire.conn.closing()).is_some_and(CloseReason::leaves_session_unserved) {
-            self.end_with_reset();
+        if !wire.has_output() {
             return false;
         }
         self.look_at_socket(&mut wire)
@@ -532,7 +535,7 @@ impl Client {
     /// Makes the end of the connection drop all output that is still in the socket.
     fn end_with_reset(&self) {
         // After a refusal, the socket's time limit frees it.
-        let _ = socket2::SockRef::from(&self.socket).set_linger(Some(Duration::ZERO));
+        let _ = SockRef::from(&self.socket).set_linger(Some(Duration::ZERO));
     }
 
     /// Ends the connection without sending anything more.

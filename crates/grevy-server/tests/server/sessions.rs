@@ -143,18 +143,30 @@ fn a_slow_reader_with_many_requests_keeps_its_session_and_a_stuck_one_does_not()
 #[test]
 fn answers_stop_soon_when_their_session_is_no_longer_served_here() {
     let server = TestServer::new("no-longer-served", "");
+    assert_answer_is_cut(&server, 30 << 20, 32 << 10);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn answers_that_fit_into_the_socket_stop_soon_too() {
+    let server = TestServer::new("no-longer-served-short", "");
+    assert_answer_is_cut(&server, 400 << 10, 1 << 10);
+}
+
+/// Sends a client away that has `len` bytes to read, and takes them by the `piece`.
+fn assert_answer_is_cut(server: &TestServer, len: usize, piece: usize) {
     let mut slow = Client::connect_for(server.address, Duration::from_secs(40));
     let served = server.parts.serving.clients.all().remove(0);
     let limited = SockRef::from(&slow.stream).set_recv_buffer_size(64 << 10);
     limited.expect("a socket");
-    served.wire().conn.output().extend(vec![0; 30 << 20]);
+    served.wire().conn.output().extend(vec![0; len]);
     let reason = grevy_node::CloseReason::NotServing;
     served.wire().conn.close(reason);
     served.send_now();
     drop(served);
     let end = (0..300).find_map(|_| {
         std::thread::sleep(Duration::from_millis(30));
-        slow.stream.read_exact(&mut [0; 32 << 10]).err()
+        slow.stream.read_exact(&mut vec![0; piece]).err()
     });
     let end = end.expect("the answer does not go on");
     assert_eq!(end.kind(), std::io::ErrorKind::ConnectionReset);
