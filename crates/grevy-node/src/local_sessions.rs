@@ -52,6 +52,8 @@ pub(crate) struct LocalSessions {
     upgrading: BTreeSet<SessionId>,
     /// Sessions that are local again, although their createSession may still take effect.
     doubted: BTreeSet<SessionId>,
+    /// Whether such sessions were forgotten for a snapshot, and no leader has told since whether they are open.
+    has_forgotten: bool,
     /// Clients that ask for a session, or resume one, while there is no leader.
     waiting: Vec<Connect>,
     /// Global sessions that ended lately, so that none is taken for another server's local one.
@@ -68,6 +70,7 @@ impl LocalSessions {
             closing: BTreeSet::new(),
             upgrading: BTreeSet::new(),
             doubted: BTreeSet::new(),
+            has_forgotten: false,
             waiting: Vec::new(),
             ended: BTreeSet::new(),
             ended_order: VecDeque::new(),
@@ -107,6 +110,7 @@ impl Node {
     /// Whether the session began as a local or read-only one in this run of the server, and is neither local nor global now.
     pub(crate) fn has_ended_here(&self, session: SessionId, tree: &Tree) -> bool {
         run_of(session) == run_of(self.first_local_id())
+            && !self.local.has_forgotten
             && !self.local.clock.knows(session)
             && !self.local.upgrading.contains(&session)
             && !self.clock.knows(session)
@@ -221,6 +225,7 @@ impl Node {
 
     /// Gives local sessions more time as the service begins again, and serves the clients that waited.
     pub(crate) fn restart_local(&mut self, now: Now, tree: &Tree, clients: &impl Clients) {
+        self.local.has_forgotten = false;
         let absence = now.time - self.local.unserved_since;
         let heard = |client| clients.last_frame(client);
         self.local.clock.go_on_after(absence, now.time, &heard);

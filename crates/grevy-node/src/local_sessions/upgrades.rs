@@ -165,6 +165,7 @@ impl Node {
             client.is_some_and(|client| self.forwarding.holds_opening(*session, client))
         };
         self.local.upgrading.retain(is_unsent);
+        self.local.has_forgotten |= !self.local.doubted.is_empty();
         for session in core::mem::take(&mut self.local.doubted) {
             self.local.clock.remove(session);
         }
