@@ -8,12 +8,15 @@ from kazoo.protocol.states import ZnodeStat
 from kazoo.recipe.cache import TreeCache
 from kazoo.security import make_acl
 
+from harness import records
 from harness.commands import run_grevy
+from harness.contents import open_session
 from harness.java import run_checks
 from harness.kazoos import kazoo
 from harness.ports import free_port
 from harness.server import JavaServer, Server, grevy_binary
 from harness.waiting import wait_until
+from harness.wire import Op
 
 NewServer = Callable[[dict[str, str]], Server]
 
@@ -106,3 +109,16 @@ def test_java_servers_start_from_the_files_after_a_restore(new_server: NewServer
 def test_java_clients_and_caches_see_restored_data(new_server: NewServer, tmp_path: Path) -> None:
     server, port = start(new_server)
     run_checks("RestoreChecks", server.port, tmp_path, grevy_binary(), port)
+
+
+def test_container_in_place_of_a_persistent_znode_gets_a_warning(new_server: NewServer, tmp_path: Path) -> None:
+    server, port = start(new_server)
+    with kazoo(server) as client:
+        client.create("/app/child", makepath=True)
+        file = back_up(server, port, tmp_path)
+        client.delete("/app", recursive=True)
+        with open_session(server.port) as wire:
+            wire.ok(Op.CREATE_CONTAINER, records.create("/app", flags=4))
+        client.create("/app/child")
+        done = run_grevy(server, {}, "restore", file, port, "--yes")
+        assert "the backup has /app as another kind of znode" in done.stderr, done.stdout + done.stderr

@@ -50,6 +50,14 @@ impl Backup {
         &self.tree
     }
 
+    /// Whether the backup has a znode of `tree` as another kind. Znodes of sessions do not count.
+    pub fn has_as_other_kind(&self, tree: &Tree, path: &str) -> bool {
+        let both = tree.get(path).zip(self.wanted(path));
+        both.is_some_and(|(present, wanted)| {
+            !is_ephemeral(&present) && present.kind() != wanted.kind()
+        })
+    }
+
     /// Whether a znode at this path is to become as in the backup, or to be deleted.
     pub(crate) fn covers(&self, path: &str) -> bool {
         let below = path.strip_prefix(&*self.top);

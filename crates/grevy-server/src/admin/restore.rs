@@ -21,7 +21,7 @@ use grevy_proto::address::Bracketed;
 use grevy_proto::restore::MAX_RESTORE;
 use grevy_proto::{Id, SessionId, Zxid};
 use grevy_tree::prepare::{Changed, Changes};
-use grevy_tree::{Backup, Comparison};
+use grevy_tree::{Backup, Comparison, Tree};
 use origin::Origin;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -284,12 +284,32 @@ fn decide(parts: &Parts, wish: &Wish, loaded: Loaded) -> Result<Done, Refusal> {
             })?
         }
     };
+    let kinds = other_kinds(&restored.changes.kept, &backup, &parts.tree.read());
+    let warning = warning
+        .into_iter()
+        .chain(kinds)
+        .reduce(|a, b| format!("{a}; {b}"));
     Ok(Done {
         restored,
         counters,
         top: wish.top.clone(),
         of: zxid,
         warning,
+    })
+}
+
+/// Warns of the first znodes that are `kept` as another kind than in the backup.
+fn other_kinds(kept: &Changed, backup: &Backup, tree: &Tree) -> Option<String> {
+    let paths = kept.first.iter().map(|path| &**path);
+    let paths: Vec<_> = paths
+        .filter(|it| backup.has_as_other_kind(tree, it))
+        .collect();
+    (!paths.is_empty()).then(|| {
+        format!(
+            "the backup has {} as another kind of znode, and a znode with children keeps its kind. A container or TTL \
+             znode is deleted with its restored data once it is empty; restore again then",
+            paths.join(", ")
+        )
     })
 }
 
