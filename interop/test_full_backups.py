@@ -62,7 +62,8 @@ def test_restore_without_room_for_its_versions_is_refused(new_server: NewServer,
             paths = [f"/{number:020000}" for number in range(500)]
             for path in paths:
                 client.set(client.create(path), b"x")
-            made = run_grevy(server, {}, "backup", str(tmp_path / "backups"), port, "--no-log", "--output", "json")
+            made = run_grevy(server, {}, "backup", str(tmp_path), port, "--no-log", "--output", "json")
+            assert made.returncode == 0, made.stderr
             for path in paths:
                 client.delete(path)
             filler = disk.fill()

@@ -10,13 +10,12 @@ from kazoo.security import make_acl
 
 from harness import records
 from harness.commands import run_grevy
-from harness.contents import open_session
 from harness.java import run_checks
 from harness.kazoos import kazoo
 from harness.ports import free_port
 from harness.server import JavaServer, Server, grevy_binary
 from harness.waiting import wait_until
-from harness.wire import Op
+from harness.wire import Op, Wire
 
 NewServer = Callable[[dict[str, str]], Server]
 
@@ -117,7 +116,8 @@ def test_container_in_place_of_a_persistent_znode_gets_a_warning(new_server: New
         client.create("/app/child", makepath=True)
         file = back_up(server, port, tmp_path)
         client.delete("/app", recursive=True)
-        with open_session(server.port) as wire:
+        with Wire(server.port) as wire:
+            wire.connect()
             wire.ok(Op.CREATE_CONTAINER, records.create("/app", flags=4))
         client.create("/app/child")
         done = run_grevy(server, {}, "restore", file, port, "--yes")
