@@ -20,6 +20,9 @@ const PATIENCE: Duration = Duration::from_millis(1500);
 /// Pause between looks at the tickets.
 const PAUSE: Duration = Duration::from_secs(60);
 
+/// Time without logins after a wrong secret, at first. A new keytab may be on its way, and sessions cannot wait long.
+const FIRST_PAUSE: Duration = Duration::from_secs(4);
+
 /// A login with Kerberos: whose tickets, and for which service. Clones share the tickets, which are
 /// fetched for all servers and renewed in the background.
 ///
@@ -35,23 +38,35 @@ pub struct Kerberos {
     service: String,
 }
 
-/// The last time at which a KDC has refused the client's secret, and the error.
+/// The last refusal of the client's secret, if no login has succeeded since.
 #[derive(Debug, Default)]
-struct LastRefusal(Option<(Instant, KeeperError)>);
+struct LastRefusal(Option<Refusal>);
+
+#[derive(Debug)]
+struct Refusal {
+    error: KeeperError,
+    at: Instant,
+    pause: Duration,
+}
 
 impl LastRefusal {
-    /// Gets a ticket. After a wrong secret, repeats that error for a while, because further logins could lock the account.
+    /// Gets a ticket. After a wrong secret, repeats that error for a growing time, because further logins could lock the account.
     fn ask(&mut self, keeper: &Arc<Keeper>, service: &Principal) -> Result<(), KeeperError> {
-        if let Some((at, error)) = &self.0
-            && at.elapsed() < PAUSE
-        {
-            return Err(error.clone());
+        if let Some(last) = self.0.as_ref().filter(|it| it.at.elapsed() < it.pause) {
+            return Err(last.error.clone());
         }
-        keeper.ticket(service).map(drop).inspect_err(|error| {
-            if matches!(error, KeeperError::Ticket(it) if it.is_wrong_secret()) {
-                self.0 = Some((Instant::now(), error.clone()));
+        let outcome = keeper.ticket(service).map(drop);
+        match &outcome {
+            Ok(()) => self.0 = None,
+            Err(error @ KeeperError::Ticket(it)) if it.is_wrong_secret() => {
+                let longer = |last: Refusal| PAUSE.min(last.pause * 4);
+                let pause = self.0.take().map_or(FIRST_PAUSE, longer);
+                let (error, at) = (error.clone(), Instant::now());
+                self.0 = Some(Refusal { error, at, pause });
             }
-        })
+            Err(_) => {}
+        }
+        outcome
     }
 }
 

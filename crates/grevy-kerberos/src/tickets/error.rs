@@ -58,7 +58,7 @@ impl TicketError {
     pub fn is_wrong_secret(&self) -> bool {
         match self {
             Self::WrongSecret { .. } => true,
-            Self::Refused(refusal) => refusal.code == code::WRONG_KEY,
+            Self::Refused(refusal) => matches!(refusal.code, code::WRONG_KEY | code::DAMAGED),
             _ => false,
         }
     }
