@@ -223,20 +223,15 @@ impl Drop for Inner {
     fn drop(&mut self) {
         let session = self.session.clone();
         let close = async move { tokio::time::timeout(CLOSING, session.close()).await };
-        match Handle::try_current() {
-            Err(error) if error.is_missing_context() => drop(self.thread.wait(close)),
-            context => {
-                let stop = self.thread.stop.take();
-                self.thread.handle.spawn(async move {
-                    drop(close.await);
-                    drop(stop);
-                });
-                // A runtime's thread must not block, so the session's thread ends by itself. A thread that
-                // has already dropped its thread-local values cannot run futures, but can wait for that end.
-                if context.is_ok() {
-                    self.thread.thread.take();
-                }
-            }
+        // The session's thread closes the session. This one may have dropped the thread-local values that futures need.
+        let stop = self.thread.stop.take();
+        self.thread.handle.spawn(async move {
+            drop(close.await);
+            drop(stop);
+        });
+        // A runtime's thread must not wait for that.
+        if Handle::try_current().is_ok() {
+            self.thread.thread.take();
         }
     }
 }

@@ -6,6 +6,7 @@ use grevy_testing::TestServer;
 use std::cell::{Cell, OnceCell};
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
+use tokio::runtime::Handle;
 
 fn connect(server: &TestServer) -> Client {
     Client::connect(&server.address.to_string()).expect("a session")
@@ -38,17 +39,21 @@ fn requests_of_many_threads_are_answered_in_order() {
 fn a_client_in_a_thread_local_ends_its_session_with_the_thread() {
     thread_local!(static CLIENT: OnceCell<Client> = const { OnceCell::new() });
     let server = TestServer::new("blocking-thread-local");
-    let address = server.address.to_string();
-    let work = move || {
-        CLIENT.with(|cell| {
-            let client = cell.get_or_init(|| Client::connect(&address).expect("a session"));
-            let created = client.create("/e", b"", &CreateOptions::ephemeral());
-            client.wait(created).expect("it is created");
-        });
-    };
-    std::thread::spawn(work).join().expect("no panic");
-    let other = connect(&server);
-    assert_eq!(other.wait(other.exists("/e")), Ok(None));
+    // Thread-local values end in the reverse order of their first use.
+    for has_looked_for_a_runtime in [false, true] {
+        let address = server.address.to_string();
+        let work = move || {
+            assert!(!has_looked_for_a_runtime || Handle::try_current().is_err());
+            CLIENT.with(|cell| {
+                let client = cell.get_or_init(|| Client::connect(&address).expect("a session"));
+                let created = client.create("/e", b"", &CreateOptions::ephemeral());
+                client.wait(created).expect("it is created");
+            });
+        };
+        std::thread::spawn(work).join().expect("no panic");
+        let other = connect(&server);
+        assert_eq!(other.wait(other.exists("/e")), Ok(None));
+    }
 }
 
 #[test]
