@@ -11,7 +11,7 @@
 //! To leave:
 //!
 //! 1. List the members. Only these count from now on; later ones come for the next time. A member that
-//!    found the barrier open is out at once if that `ready` is gone.
+//!    found the barrier open counts only those who came before that `ready`, if it is gone.
 //! 2. Look which of them are left. If there is none, this member is out. If it is the only one, it
 //!    deletes its znode and `ready` in one transaction, and is out.
 //! 3. Otherwise the member with the smallest name waits until the one with the greatest is gone. All
@@ -176,6 +176,24 @@ impl DoubleBarrier {
         Ok(names)
     }
 
+    /// Keeps the members that came before a transaction, and the `own` one.
+    async fn only_before(
+        &self,
+        zxid: Zxid,
+        members: Vec<String>,
+        own: &str,
+    ) -> Result<Vec<String>, Error> {
+        let mut earlier = Vec::new();
+        for name in members {
+            let path = child(&self.path, &name);
+            let stat = patient(&self.client, || self.client.exists(&path)).await?;
+            if name == own || stat.is_some_and(|stat| stat.czxid < zxid) {
+                earlier.push(name);
+            }
+        }
+        Ok(earlier)
+    }
+
     /// Waits until a member's znode changes or is gone.
     async fn wait_for(&self, name: &str) -> Result<(), Error> {
         until_changed(&self.client, &child(&self.path, name)).await
@@ -216,11 +234,12 @@ impl Inside {
         let own = name(hold.path()).to_owned();
         // Later members come for the next time: nobody is out yet, because this member's znode
         // exists.
-        let members = barrier.present().await?;
-        let opened = barrier.opened().await?;
-        if came_after.is_some() && came_after != opened {
-            // The round is over, and the present members have come for the next one.
-            return hold.release().await;
+        let mut members = barrier.present().await?;
+        let mut opened = barrier.opened().await?;
+        if let Some(earlier) = came_after.filter(|it| Some(*it) != opened) {
+            // Others have left without counting this member, and may have come again for the next time.
+            members = barrier.only_before(earlier, members, &own).await?;
+            opened = None;
         }
         let mut hold = Some(hold);
         loop {

@@ -143,16 +143,23 @@ async fn nobody_waits_for_a_member_that_is_gone() {
 }
 
 #[tokio::test]
-async fn a_member_that_came_late_for_a_round_does_not_wait_for_those_of_the_next() {
+async fn a_member_that_came_late_waits_for_those_of_its_round_and_not_of_the_next() {
     let server = TestServer::new("double-barrier-late");
     let client = server.client().await;
+    let options = grevy_client::CreateOptions::ephemeral();
     let ready = Barrier::new(&client, "/barrier/ready");
+    Barrier::new(&client, "/barrier").raise().await.unwrap();
+    client.create("/barrier/busy", b"", &options).await.unwrap();
     ready.raise().await.unwrap();
     let late = DoubleBarrier::new(&client, "/barrier", 3).enter().await;
+    // A member of kazoo does this as soon as it begins to leave.
     ready.lift().await.unwrap();
-    let options = grevy_client::CreateOptions::ephemeral();
     client.create("/barrier/next", b"", &options).await.unwrap();
     let mut leaving = pin!(late.unwrap().leave());
+    for _ in 0..20 {
+        assert!(step(&client, leaving.as_mut()).await.is_pending());
+    }
+    client.delete("/barrier/busy", None).await.unwrap();
     for _ in 0..20 {
         if let Poll::Ready(left) = step(&client, leaving.as_mut()).await {
             return left.unwrap();
