@@ -423,7 +423,9 @@ impl Client {
         let Some(mut wire) = self.wire_soon() else {
             return false;
         };
-        if (wire.conn.closing()).is_some_and(CloseReason::leaves_session_unserved) {
+        // A stopping server parts its clients with an answer, and is gone soon.
+        let reason = wire.conn.closing().filter(|_| wire.parting.is_none());
+        if reason.is_some_and(CloseReason::leaves_session_unserved) {
             if wire.has_output() || unsent(&self.socket).is_some_and(|bytes| bytes > 0) {
                 self.end_with_reset();
             }

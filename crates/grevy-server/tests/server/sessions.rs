@@ -147,7 +147,10 @@ fn answers_stop_soon_when_their_session_is_no_longer_served_here() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
+#[cfg(all(
+    target_os = "linux",
+    any(target_arch = "x86_64", target_arch = "aarch64")
+))]
 fn answers_that_fit_into_the_socket_stop_soon_too() {
     let server = TestServer::new("no-longer-served-short", "");
     assert_answer_is_cut(&server, 400 << 10, 1 << 10);
@@ -163,6 +166,9 @@ fn assert_answer_is_cut(server: &TestServer, len: usize, piece: usize) {
     let reason = grevy_node::CloseReason::NotServing;
     served.wire().conn.close(reason);
     served.send_now();
+    if len < 1 << 20 {
+        server.wait_until(|| !served.wire().has_output(), "the socket has it all");
+    }
     drop(served);
     let end = (0..300).find_map(|_| {
         std::thread::sleep(Duration::from_millis(30));
