@@ -197,6 +197,8 @@ pub struct Node {
     /// The signs in such reports that the next answer repeats.
     pub(crate) reported_unasked: BTreeMap<SessionId, Sign>,
     pub(crate) unanswered: Option<Unanswered>,
+    /// The leader's pings that wait for the service to begin.
+    pub(crate) early_pings: Vec<Zxid>,
     pub(crate) plain_leader: PlainLeader,
     /// The epoch in which this server last began to serve.
     pub(crate) served_in: Option<Epoch>,
@@ -353,6 +355,7 @@ impl Node {
             named_since: None,
             reported_unasked: BTreeMap::new(),
             unanswered: None,
+            early_pings: Vec::new(),
             plain_leader: PlainLeader::Unasked,
             served_in: None,
             expiry: Expiry::default(),

@@ -62,8 +62,12 @@ impl Node {
         }
     }
 
-    /// Answers the leader's ping, now or at the end of a long search.
+    /// Answers the leader's ping: now, when the service begins, or at the end of a long search.
     pub(crate) fn answer_ping(&mut self, now: Now, clients: &impl Clients, zxid: Zxid) {
+        // Only the start of the service decides from when on the report names sessions.
+        if self.starting {
+            return self.early_pings.push(zxid);
+        }
         if let Some(unanswered) = &mut self.unanswered {
             return unanswered.pings.push(zxid);
         }

@@ -42,6 +42,7 @@ impl Node {
         self.starting = false;
         // The next leader would count these answers for its own pings.
         self.unanswered = None;
+        self.early_pings.clear();
         if self.service == Service::Open {
             self.service = Service::Paused;
             self.held_until = now.time + self.hold_time(now.time);
@@ -144,6 +145,9 @@ impl Node {
         self.restart_local(now, tree, clients);
         self.resume_again(now, clients);
         self.report_kept_clients(now, clients);
+        for zxid in core::mem::take(&mut self.early_pings) {
+            self.answer_ping(now, clients, zxid);
+        }
         self.follow_up(now);
     }
 

@@ -46,16 +46,24 @@ impl Events for Driver {
         });
     }
 
-    fn link_packets(&self, link: LinkId, accepted: Option<LearnerPort>, mut packets: Vec<Packet>) {
-        // The service begins only after the call with the end of a join. A ping before that would get a report without earlier sessions.
-        if let Some(end) = packets.iter().position(|it| matches!(it, Packet::UpToDate))
-            && end + 1 < packets.len()
-        {
-            let rest = packets.split_off(end + 1);
-            self.link_packets_at_once(link, accepted, packets);
-            return self.link_packets_at_once(link, None, rest);
-        }
-        self.link_packets_at_once(link, accepted, packets);
+    fn link_packets(&self, link: LinkId, accepted: Option<LearnerPort>, packets: Vec<Packet>) {
+        let now = self.clock.now();
+        let has_paused = self.pulse.has_just_stood_still(now.time);
+        self.with_node(|node, clients| {
+            if has_paused {
+                node.spoil_probe();
+            }
+            match accepted {
+                Some(LearnerPort::Quorum) => node.link_accepted(now, link),
+                Some(LearnerPort::Observers) => node.observer_accepted(now, link),
+                None => {}
+            }
+            let (tree, _long) = self.tree.read_long();
+            node.link_packets(now, &tree, clients, link, packets);
+            if let Some(held) = node.take_held() {
+                self.long_requests.push_held(held);
+            }
+        });
     }
 
     fn link_flows(&self, link: LinkId) {
@@ -118,32 +126,5 @@ impl Events for Driver {
     fn link_lost(&self, link: LinkId) {
         let now = self.clock.now();
         self.with_node(|node, _| node.link_lost(now, link));
-    }
-}
-
-impl Driver {
-    fn link_packets_at_once(
-        &self,
-        link: LinkId,
-        accepted: Option<LearnerPort>,
-        packets: Vec<Packet>,
-    ) {
-        let now = self.clock.now();
-        let has_paused = self.pulse.has_just_stood_still(now.time);
-        self.with_node(|node, clients| {
-            if has_paused {
-                node.spoil_probe();
-            }
-            match accepted {
-                Some(LearnerPort::Quorum) => node.link_accepted(now, link),
-                Some(LearnerPort::Observers) => node.observer_accepted(now, link),
-                None => {}
-            }
-            let (tree, _long) = self.tree.read_long();
-            node.link_packets(now, &tree, clients, link, packets);
-            if let Some(held) = node.take_held() {
-                self.long_requests.push_held(held);
-            }
-        });
     }
 }
