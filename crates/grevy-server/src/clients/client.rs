@@ -536,7 +536,7 @@ impl Client {
 
     /// Makes the end of the connection drop all output that is still in the socket.
     fn end_with_reset(&self) {
-        // After a refusal, the socket's time limit frees it.
+        // If the system refuses this option, the socket's own time limit drops the output later.
         let _ = SockRef::from(&self.socket).set_linger(Some(Duration::ZERO));
     }
 

@@ -361,11 +361,16 @@ impl Serve {
                 continue;
             }
             let reason = wire.conn.closing().cloned();
-            let is_unserved = reason
-                .as_ref()
-                .is_some_and(|it| it.leaves_session_unserved());
-            if is_unserved && sent == Sent::Some && !std::mem::replace(&mut self.is_ending, true) {
-                self.client.shared.lingering.push(&self.client);
+            if let Some(reason) = reason.as_ref().filter(|_| sent == Sent::Some) {
+                let shared = &self.client.shared;
+                // The last output has the same time limit as a new connection, unless it would hide the loss of a session.
+                let deadlines = match reason.leaves_session_unserved() {
+                    true => &shared.lingering,
+                    false => &shared.newcomers,
+                };
+                if !std::mem::replace(&mut self.is_ending, true) {
+                    deadlines.push(&self.client);
+                }
             }
             let left = Left {
                 events: sent == Sent::Some,
@@ -391,11 +396,6 @@ impl Serve {
                 // The buffer of an earlier long request would count against a client that reads.
                 if self.shrink() || has_room {
                     self.account();
-                }
-                if reason.is_some() && !self.is_ending {
-                    // Without a session, the connection has the same time limit as a new one.
-                    self.is_ending = true;
-                    self.client.shared.newcomers.push(&self.client);
                 }
                 if self.client.socket.poll_write_ready(cx)?.is_ready() {
                     continue;
