@@ -6,6 +6,9 @@ use crate::random::Random;
 use grevy_storage::Compression;
 use std::time::Duration;
 
+/// The first seed whose servers' threads may fall behind. Tests repeat old faults by lower seeds, which must keep their meaning.
+const FIRST_LOADED: u64 = 10_000_000;
+
 /// All options of a run.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Options {
@@ -70,6 +73,10 @@ pub struct Options {
     pub speaks_keeper: bool,
     /// Longest time for each step of a draft, in µs; 0 for no drafts.
     pub draft_time: u64,
+    /// Whether a node gets all packets of one read in one call, as in the server. Otherwise each packet is a read of its own.
+    pub batches_packets: bool,
+    /// Whether other calls of a node may overtake the timer's after that has read the clock, as in the server.
+    pub overtakes_timers: bool,
     /// Mean number of bursts after which a client moves, closes its session, or is replaced; 0 for patient clients.
     pub restless: u64,
     /// The planted bug that the checkers must find.
@@ -154,6 +161,7 @@ impl Options {
         let alone = Self::alone(seed);
         let tick = *r.pick(&[100, 200, 500]);
         let quiet = alone.faults == Faults::NONE;
+        let is_loaded = seed >= FIRST_LOADED && !Random::new(seed ^ 0xba7c4).one_in(4);
         Self {
             ensemble: Some(Ensemble::draw(r)),
             tick: Duration::from_millis(tick),
@@ -165,6 +173,8 @@ impl Options {
             // not this zxid.
             first_zxid: *r.pick(&[0, 0, (7 << 32) + 5]),
             fault_every: *r.pick(&[500, 1_000, 3_000, 10_000]),
+            batches_packets: is_loaded,
+            overtakes_timers: is_loaded,
             faults: Faults {
                 partition: !quiet && r.percent(70),
                 pause: !quiet && r.percent(40),
@@ -250,6 +260,8 @@ impl Options {
             tells_missed_events: Random::new(seed ^ 0x3155ed).one_in(3),
             speaks_keeper: false,
             draft_time: 0,
+            batches_packets: false,
+            overtakes_timers: false,
             restless: 0,
             bug: None,
             print: false,

@@ -65,6 +65,9 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+/// Longest time for which a timer waits for the node, in µs.
+const LOCK_WAIT: u64 = 10_000;
+
 /// A machine with its disk and clocks, on which one process runs at a time.
 pub struct Server {
     /// Index among the servers.
@@ -172,6 +175,8 @@ pub enum Task {
     Tick,
     /// Fires the node's timer.
     Timer(Time),
+    /// Gives the node to a timer that has read the clock before.
+    Timeout(Now),
     /// Serves a link to another server, which may be ready to read or write.
     Quorum(LinkId),
     /// Checks whether a link to another server has been silent for too long.
@@ -375,6 +380,7 @@ impl Server {
             Task::Snapshot => self.snapshot(ctx),
             Task::Tick => self.tick(ctx),
             Task::Timer(at) => self.timer(ctx, at),
+            Task::Timeout(now) => self.handle_timeout(ctx, now),
             Task::Quorum(link) => self.quorum(ctx, link),
             Task::Silence(link) => self.silence(ctx, link),
             Task::Dial(dial) => self.try_dial(ctx, dial),
@@ -427,6 +433,17 @@ impl Server {
         if run.timer != Some(at) {
             return;
         }
+        if ctx.options.overtakes_timers && self.random.one_in(4) {
+            ctx.counts.did("timers that waited for the node");
+            let wait = 1 + self.random.below(LOCK_WAIT);
+            return self.schedule(ctx, wait, Task::Timeout(now));
+        }
+        self.handle_timeout(ctx, now);
+    }
+
+    /// Runs what was due when the timer read the clock.
+    fn handle_timeout(&mut self, ctx: &mut Context, now: Now) {
+        let Some(run) = &mut self.run else { return };
         run.timer = None;
         self.with_watches(ctx, |node, tree, watches, connections| {
             if node.next_timeout().is_some_and(|at| at <= now.time) {

@@ -90,6 +90,17 @@ fn drafted_writes_and_answers_hold() {
     );
 }
 
+#[test]
+fn ensembles_hold_with_batches_of_packets_and_overtaken_timers() {
+    let draw = |seed| Options {
+        batches_packets: true,
+        overtakes_timers: true,
+        ..Options::ensemble(seed)
+    };
+    let done = ["batches of packets", "timers that waited for the node"];
+    assert_done(&worlds_hold(draw, 8), &done, &[]);
+}
+
 /// Runs ensembles with local sessions, and with observers behind followers.
 #[test]
 fn upgraded_sessions_and_relayed_histories_hold() {

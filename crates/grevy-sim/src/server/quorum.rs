@@ -16,6 +16,8 @@ use std::time::Duration;
 const FIELD_LIMIT: usize = 2 << 20;
 /// Time until a port that did not answer is dialled again, in µs.
 const DIAL_AGAIN: u64 = 100_000;
+/// Times between two reads of a link, in µs. Packets pile up during the longer ones.
+const BETWEEN_READS: [u64; 8] = [1, 1, 1, 1, 1, 200, 1_000, 5_000];
 
 /// One end of a connection to another server.
 pub struct QuorumLink {
@@ -30,6 +32,8 @@ pub struct QuorumLink {
     timeout: Option<Duration>,
     /// Time when something was last received, on this server's clock.
     heard: Time,
+    /// Time before which the link's task reads nothing, on the world's clock.
+    busy_until: Time,
     hanging_up: bool,
     /// A snapshot that is being received.
     pub(super) receiving: Option<Receiving>,
@@ -51,6 +55,7 @@ impl QuorumLink {
             awaited: None,
             timeout: None,
             heard: now,
+            busy_until: Time(0),
             hanging_up: false,
             receiving: None,
         }
@@ -361,6 +366,10 @@ impl Server {
         let Some(end) = run.quorum.get_mut(&link) else {
             return;
         };
+        let at = ctx.schedule.now();
+        if at < end.busy_until {
+            return;
+        }
         match ctx.network.receive(link, end.end, max) {
             Received::Nothing => {}
             Received::End | Received::Reset => self.link_lost(ctx, link),
@@ -370,16 +379,35 @@ impl Server {
                     run.heard_leader = now;
                 }
                 end.unread.extend_from_slice(&bytes);
+                let mut pause = 1;
+                if ctx.options.batches_packets {
+                    pause = *self.random.pick(&BETWEEN_READS);
+                    end.busy_until = Time(at.0 + pause);
+                }
                 // The other end has room to send more.
                 ctx.wake(link, end.end.other(), 50);
-                while self.handle_next(ctx, link) {}
-                self.schedule(ctx, 1, Task::Quorum(link));
+                let mut batch = Vec::new();
+                while self.handle_next(ctx, link, &mut batch) {}
+                self.schedule(ctx, pause, Task::Quorum(link));
             }
         }
     }
 
+    /// Hands the collected packets to the node in one call. The node's outputs are carried out only afterwards.
+    fn hand_over(&mut self, ctx: &mut Context, link: LinkId, batch: &mut Vec<Packet>) {
+        let now = self.now_of(ctx);
+        if batch.len() > 1 {
+            ctx.counts.did("batches of packets");
+        }
+        self.with_node(ctx, |node, tree, connections| {
+            node.link_packets(now, tree, connections, name_of(link), std::mem::take(batch));
+        });
+        self.take_held(ctx);
+    }
+
     /// Handles the next packet or piece of a snapshot. Returns whether there may be more.
-    fn handle_next(&mut self, ctx: &mut Context, link: LinkId) -> bool {
+    /// Packets wait in `batch` until no further one can join them.
+    fn handle_next(&mut self, ctx: &mut Context, link: LinkId, batch: &mut Vec<Packet>) -> bool {
         let now = self.now_of(ctx);
         let Some(run) = &mut self.run else {
             return false;
@@ -404,6 +432,10 @@ impl Server {
         }
         let (mut packet, used) = match Packet::parse(&end.unread, FIELD_LIMIT) {
             Ok(Some(read)) => read,
+            Ok(None) if !batch.is_empty() => {
+                self.hand_over(ctx, link, batch);
+                return true;
+            }
             Ok(None) => {
                 if !end.unread.is_empty() && ctx.options.bug != Some(Bug::AwaitsWholePackets) {
                     self.with_node(ctx, |node, _, connections| {
@@ -481,10 +513,11 @@ impl Server {
             incarnation,
         });
         ctx.history.reported.extend(reported);
-        self.with_node(ctx, |node, tree, connections| {
-            node.link_packet(now, tree, connections, name_of(link), packet);
-        });
-        self.take_held(ctx);
+        let ends_batch = !ctx.options.batches_packets || matches!(packet, Packet::Snap(_));
+        batch.push(packet);
+        if ends_batch {
+            self.hand_over(ctx, link, batch);
+        }
         true
     }
 }
