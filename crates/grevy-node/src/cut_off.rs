@@ -159,7 +159,7 @@ impl Node {
         }
     }
 
-    /// The time for which a leader awaits the report of a silent learner. No session waits for more than twice its timeout.
+    /// The time for which a leader awaits the report of a silent learner. No session waits for more than twice its timeout, or three ticks.
     pub(crate) fn wait_for_reports(&self) -> Duration {
         let silence = self.peer.longest_silence();
         silence.max(self.wait_for_lost_learner())

@@ -249,7 +249,8 @@ impl Node {
         let last = self.reports.get(&link).filter(|_| self.peer.leads());
         // The link may end sooner than after a tick, by `grevy.peerTimeoutMs`.
         let silence = self.peer.ping_interval() * 2;
-        if let Some(last) = last.filter(|last| now.time - **last > silence) {
+        let latest = self.clock.time_for_reports(now.time);
+        if let Some(last) = last.filter(|last| latest - **last > silence) {
             self.clock.allow_for_lost_report(link, *last);
         }
     }
@@ -260,6 +261,7 @@ impl Node {
         let just_late = self.config.tick + Duration::from_millis(1);
         if let Some(last) = self.reports.get_mut(&link) {
             *last = *last + (now.time - *last).saturating_sub(just_late);
+            self.clock.busy_at = self.clock.time_for_reports(now.time);
         }
     }
 }

@@ -122,6 +122,9 @@ impl Node {
         if self.peer.leads() && self.has_missed_leader() {
             self.clock
                 .put_off_all(now.time + self.wait_for_lost_learner());
+        } else if self.peer.leads() && self.peer.has_observer_masters() {
+            // The first news of a session behind a follower waits for two pings, half a tick for each.
+            self.clock.put_off_all(now.time + self.config.tick * 3 / 2);
         }
         self.expect_ping(now.time);
         for (session, client) in gone {

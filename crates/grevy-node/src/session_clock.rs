@@ -142,6 +142,8 @@ pub struct SessionClock {
     aside: VecDeque<(Time, SessionId)>,
     pub(crate) sparing: Sparing,
     pub(crate) unnamed: Option<Unnamed>,
+    /// The latest time at which a busy learner's report was dated as only just late.
+    pub(crate) busy_at: Time,
 }
 
 impl SessionClock {
@@ -154,6 +156,7 @@ impl SessionClock {
             aside: VecDeque::new(),
             sparing: Sparing::default(),
             unnamed: None,
+            busy_at: Time(0),
         }
     }
 
@@ -551,10 +554,17 @@ impl SessionClock {
         entry.is_some_and(|entry| !entry.closing && entry.deadline <= now)
     }
 
+    /// Returns the time by which to judge whether a report is late. The shell's threads read the clock before they wait for
+    /// the node. A busy learner's report would look punctual to a call that a later one has overtaken.
+    pub(crate) fn time_for_reports(&self, now: Time) -> Time {
+        now.max(self.busy_at)
+    }
+
     /// Puts off the end of a due session whose learner is late with its report, since it may have heard
     /// the session. `reports`: time of each learner's last report. After twice the session's timeout
-    /// without a report, the session ends anyway.
+    /// without a report, and three ticks at least, the session ends anyway.
     fn await_report(&mut self, session: SessionId, now: Time, reports: &BTreeMap<LinkId, Time>) {
+        let latest = self.time_for_reports(now);
         let Some(entry) = self
             .sessions
             .get_mut(&session)
@@ -562,12 +572,13 @@ impl SessionClock {
         else {
             return;
         };
-        let timeout = entry.longest_timeout();
+        // A learner that is cut off holds its clients for up to two ticks, however short their timeouts are.
+        let longest = (entry.longest_timeout() * 2).max(self.tick * 3);
         if let (None, None, Some(wait)) = (entry.owner, entry.reporter, self.unnamed) {
-            let end = wait.since + wait.longest.min(timeout * 2);
+            let end = wait.since + wait.longest.min(longest);
             return self.put_off(session, end.min(now + self.tick / 2));
         }
-        let is_late = |last: &Time| now - *last > self.tick && now - *last < timeout * 2;
+        let is_late = |last: &Time| latest - *last > self.tick && now - *last < longest;
         let is_awaited = |link: &LinkId| reports.get(link).is_some_and(is_late);
         // Two learners that are late in turns would keep the session for ever.
         entry.other_reporter = entry.other_reporter.filter(is_awaited);

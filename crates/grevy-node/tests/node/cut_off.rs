@@ -42,6 +42,29 @@ fn clients_of_a_learner_that_is_cut_off_are_sent_away_in_time() {
 }
 
 #[test]
+fn a_session_shorter_than_a_tick_outlasts_its_connection_to_a_learner_that_is_cut_off() {
+    let timeout = TICK / 2;
+    for offset in (0..10).map(|number| TICK * number / 10) {
+        let (mut cluster, [leader, at, _]) = started(|it| {
+            it.sync_limit = 60;
+            it.configure(|config| config.min_session_timeout = timeout);
+        });
+        cluster.run_for(offset);
+        let client =
+            cluster.ask_with_timeout(at, SessionId::NONE, false, timeout.as_millis() as i32);
+        cluster.finish_all();
+        let session = cluster.session(at, client).unwrap();
+        assert!(lasts(&mut cluster, at, client, 1));
+        cluster.held_up.extend([(leader, at), (at, leader)]);
+        assert!(!lasts(&mut cluster, at, client, 3), "{offset:?}");
+        cluster.run_for(timeout);
+        assert!(cluster.knows_session(leader, session), "{offset:?}");
+        cluster.run_for(TICK * 3);
+        assert!(!cluster.knows_session(leader, session), "{offset:?}");
+    }
+}
+
+#[test]
 fn clients_stay_while_the_leader_is_silent_for_all() {
     for (is_observer, has_died) in [(false, false), (false, true), (true, false)] {
         let (mut cluster, [leader, follower, other]) = started(|it| it.sync_limit = 60);

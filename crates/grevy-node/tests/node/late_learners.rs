@@ -2,6 +2,7 @@
 
 use crate::cluster::{Cluster, TICK};
 use crate::turns::{OBSERVER, open, started};
+use grevy_node::Now;
 use grevy_proto::quorum::Packet;
 use grevy_proto::{OpCode, SessionId};
 use std::time::Duration;
@@ -277,4 +278,26 @@ fn a_learner_that_stops_in_order_reports_its_last_pings() {
         cluster.knows_session(leader, session)
     });
     assert_eq!(is_open, [true, false]);
+}
+
+/// The timer reads the clock before it waits for the node, so a later call may come first.
+#[test]
+fn an_overtaken_timer_ends_no_session_of_a_busy_follower() {
+    for overtaken in [Duration::from_millis(2), TICK] {
+        let (mut cluster, [leader, follower, _]) = started(|cluster| cluster.sync_limit = 120);
+        let (_, session) = crate::cut_off::open(&mut cluster, follower, 4);
+        cluster.run_for(TICK);
+        cluster.behind.insert(follower);
+        cluster.run_for(TICK * 5);
+        cluster.now.time = cluster.now.time + TICK;
+        cluster.call(leader, |node, now, tree, clients| {
+            let time = now.time + overtaken;
+            for (link, ..) in node.peer().learners() {
+                node.link_flows(Now { time, ..now }, clients, link);
+            }
+            node.handle_timeout(now, tree, clients);
+        });
+        cluster.finish_all();
+        assert!(cluster.knows_session(leader, session), "{overtaken:?}");
+    }
 }

@@ -82,6 +82,30 @@ fn sessions_live_and_move_behind_followers() {
     cluster.run_until("a refusal", SECONDS, |c| c.closing(4, late).is_some());
 }
 
+#[test]
+fn a_session_shorter_than_a_tick_outlasts_an_election_behind_a_follower() {
+    let (at, step) = (crate::turns::OBSERVER, TICK / 20);
+    for offset in (0..10).map(|number| TICK * number / 10) {
+        let (mut cluster, [leader, ..]) = crate::turns::started(|it| {
+            it.limits.observer_masters = true;
+            it.configure(|config| config.min_session_timeout = TICK / 4);
+        });
+        cluster.run_for(offset);
+        let timeout = (TICK * 2 / 5).as_millis() as i32;
+        let client = cluster.ask_with_timeout(at, SessionId::NONE, false, timeout);
+        cluster.finish_all();
+        let session = cluster.session(at, client).unwrap();
+        cluster.kill(leader);
+        for _ in 0..80 {
+            assert_eq!(cluster.closing(at, client), None, "{offset:?}");
+            cluster.request(at, client, OpCode::Ping, &[]);
+            cluster.run_for(step);
+        }
+        cluster.run_for(TICK * 4);
+        assert!(!cluster.knows_session(at, session), "{offset:?}");
+    }
+}
+
 /// The leader sees both as one learner, so the follower has to tell them apart (P20).
 #[test]
 fn a_session_has_one_home_among_a_follower_and_its_observers() {
