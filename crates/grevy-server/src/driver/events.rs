@@ -47,9 +47,11 @@ impl Events for Driver {
     }
 
     fn link_packets(&self, link: LinkId, accepted: Option<LearnerPort>, packets: Vec<Packet>) {
-        let now = self.clock.now();
-        let has_paused = self.pulse.has_just_stood_still(now.time);
+        let arrived = self.clock.time();
+        let has_paused = self.pulse.has_just_stood_still(arrived);
         self.with_node(|node, clients| {
+            // Times in znodes follow the order of the transactions.
+            let now = self.clock.now_at(arrived);
             if has_paused {
                 node.spoil_probe();
             }

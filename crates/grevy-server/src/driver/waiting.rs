@@ -50,6 +50,8 @@ impl Message<'_> {
                         || matches!(request.op, OpCode::CloseSession | OpCode::DialectMulti)
                 });
                 let _long = is_long.then(|| driver.tree.keep_long());
+                // Times in znodes follow the order of the transactions, and others may have overtaken this message.
+                let now = driver.clock.now_at(now.time);
                 node.submit_all(now, &tree, client, requests);
             }
             Self::LookBack(ask) => {

@@ -114,3 +114,20 @@ fn a_session_expires_though_its_client_does_not_read() {
     server.wait_for_the_last_connection_to_end();
     drop(stuck);
 }
+
+#[test]
+fn times_of_znodes_follow_the_order_of_the_transactions() {
+    let server = TestServer::new("times", "");
+    let address = server.address;
+    std::thread::scope(|scope| {
+        for writer in 0..8 {
+            let names = (0..2000).map(move |number| format!("{writer}-{number}"));
+            scope.spawn(move || Client::connect(address).create_all("", names));
+        }
+    });
+    let tree = server.parts.tree.read();
+    let stats = tree.znodes().map(|znode| znode.persisted());
+    let mut times: Vec<_> = stats.map(|stat| (stat.czxid, stat.ctime)).collect();
+    times.sort_unstable();
+    assert_eq!(times.windows(2).find(|pair| pair[0].1 > pair[1].1), None);
+}
