@@ -12,6 +12,7 @@ use rustls::pki_types::CertificateDer;
 use std::fs;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, SystemTime};
 
 /// Whether the bytes are a list of revoked certificates that can be used.
 pub fn is_revocation_list(bytes: &[u8]) -> bool {
@@ -76,8 +77,19 @@ impl Authority {
 
     /// Issues a certificate for the host `NAME.example`.
     pub fn issue(&self, name: &str, kind: Kind) -> Pair {
+        self.sign(&params(name, kind))
+    }
+
+    /// Issues a usual certificate that expires after this time.
+    pub fn issue_for(&self, name: &str, time: Duration) -> Pair {
+        let mut params = params(name, Kind::Usual);
+        params.not_after = (SystemTime::now() + time).into();
+        self.sign(&params)
+    }
+
+    fn sign(&self, params: &CertificateParams) -> Pair {
         let key = KeyPair::generate().unwrap();
-        let certificate = params(name, kind).signed_by(&key, &self.0).unwrap();
+        let certificate = params.signed_by(&key, &self.0).unwrap();
         Pair {
             certificate: certificate.der().clone(),
             key,
@@ -86,13 +98,7 @@ impl Authority {
 
     /// Issues a certificate for a host, which may be `localhost` or an address.
     pub fn issue_for_host(&self, host: &str) -> Pair {
-        let key = KeyPair::generate().unwrap();
-        let params = CertificateParams::new([host.to_owned()]).unwrap();
-        let certificate = params.signed_by(&key, &self.0).unwrap();
-        Pair {
-            certificate: certificate.der().clone(),
-            key,
-        }
+        self.sign(&CertificateParams::new([host.to_owned()]).unwrap())
     }
 
     /// Issues a certificate that names the address of a revocation list.

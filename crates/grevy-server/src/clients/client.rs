@@ -439,9 +439,13 @@ impl Client {
     }
 
     /// The session, if the client would resume it after the end of this connection, as far as that is known at once.
-    pub(crate) fn movable_session(&self) -> Option<SessionId> {
+    pub fn movable_session(&self) -> Option<SessionId> {
         let wire = self.wire_soon()?;
-        wire.conn.session().filter(|_| wire.conn.would_resume())
+        // Many clients read their certificate only once.
+        let is_shut_out =
+            (wire.tls.as_ref()).is_some_and(|it| it.expires_within(wire.conn.timeout()));
+        let would_resume = wire.conn.would_resume() && !is_shut_out;
+        wire.conn.session().filter(|_| would_resume)
     }
 
     /// Whether a session is open and the connection goes on.

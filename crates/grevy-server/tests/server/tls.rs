@@ -108,6 +108,28 @@ fn clients_are_identified_by_their_certificates() {
 }
 
 #[test]
+fn a_client_whose_certificate_expires_within_its_timeout_is_not_moved() {
+    const HOUR: Duration = Duration::from_secs(3600);
+    let scene = Scene::new();
+    let server = TestServer::new(
+        "tls-moving",
+        &(scene.lines() + "maxSessionTimeout=7200000\n"),
+    );
+    let _streams = [HOUR, 3 * HOUR].map(|valid| {
+        let mut stream =
+            scene.connect_as(&scene.authority.issue_for("alice", valid), server.address);
+        let frame = connect_frame(2 * HOUR);
+        stream.write_all(&frame).expect("the server takes it");
+        receive(&mut stream);
+        stream
+    });
+    let clients = server.parts.serving.clients.all();
+    // A connection that is in use at that moment tells nothing.
+    let is_movable = |at: usize| (0..1000).any(|_| clients[at].movable_session().is_some());
+    assert_eq!([0, 1].map(is_movable), [false, true]);
+}
+
+#[test]
 fn a_unified_port_serves_both_protocols() {
     let scene = Scene::new();
     let lines = scene.lines() + "4lw.commands.whitelist=ruok\n";

@@ -18,6 +18,7 @@ use std::io::{self, Write as _};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::{Duration, SystemTime};
 use tokio::net::TcpStream;
 
 /// The first byte of a TLS connection. Requests begin with zero, and four-letter words with letters.
@@ -59,6 +60,8 @@ pub struct Session {
     encrypted: usize,
     /// Whether the client sends nothing more.
     has_ended: bool,
+    /// The time at which the first of the client's certificates expires.
+    expires: Option<SystemTime>,
 }
 
 /// Counts a handshake for as long as it lasts.
@@ -92,6 +95,7 @@ impl Session {
             step: None,
             kept: 0,
             has_ended: false,
+            expires: None,
         })
     }
 
@@ -143,6 +147,8 @@ impl Session {
         } else if self.handshake.take().is_some() {
             let shown = self.connection.peer_certificates().unwrap_or_default();
             self.kept = shown.iter().map(|certificate| certificate.len()).sum();
+            let parsed = shown.iter().filter_map(Certificate::parse);
+            self.expires = parsed.map(|certificate| certificate.expires()).min();
         }
         self.has_ended |= received?;
         Ok(())
@@ -181,6 +187,12 @@ impl Session {
         self.connection.send_close_notify();
         // The end of the stream follows, so that a full socket does no harm.
         let _ = records::send(&mut self.connection, socket);
+    }
+
+    /// Whether a further handshake with the same certificates may fail, because one of them expires within `time`.
+    pub(super) fn expires_within(&self, time: Duration) -> bool {
+        self.expires
+            .is_some_and(|end| end <= SystemTime::now() + time)
     }
 
     /// Whether the client's certificate is for this address, or the client has shown none.

@@ -188,3 +188,10 @@ fn later_clients_stay_if_nobody_knows_the_emptiest_server() {
     world.clients.get_mut()[0].accepted_ms = 300_000;
     assert_eq!(world.run(600).clients.borrow()[0].moves, 0);
 }
+
+#[test]
+fn later_clients_stay_at_a_server_slightly_above_the_mean() {
+    let mut world = World::new(Habit::Pinned, [108, 57, 0], 0, 1);
+    world.clients.get_mut()[108].accepted_ms = 300_000;
+    assert_eq!(world.run(600).clients.borrow()[108].moves, 0);
+}

@@ -92,11 +92,10 @@ impl Plan {
         let least = others.iter().copied().min().unwrap_or(own);
         let excess = own.saturating_sub(mean.max(1));
         // Begins late and ends early, so that a few clients more or less move nobody.
-        let is_uneven = match self.is_moving() {
-            true => own * 10 > mean * 11,
-            false => own * 2 > least * 3 && own > least + 2,
-        };
-        if excess == 0 || !is_uneven {
+        let begins = own * 2 > least * 3 && own > least + 2;
+        // An end while it would begin again would forget the trial and the time of the first move.
+        let goes_on = self.is_moving() && own * 10 > mean * 11;
+        if excess == 0 || !(begins || goes_on) {
             self.stop();
             return 0;
         }
