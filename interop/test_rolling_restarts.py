@@ -65,6 +65,23 @@ def test_questions_that_are_given_up_beside_a_frozen_server_leave_few_threads(en
     assert len(list(threads.iterdir())) < before + 10
 
 
+def test_a_server_does_not_answer_for_others_whose_lines_have_its_address_for_clients(new_ensemble):
+    ensemble = new_ensemble("own", "own", "own", config={"admin.enableServer": "true"})
+    for sid in ensemble.ids:
+        config = ensemble[sid].config
+        config["admin.serverPort"] = str(free_port())
+        for other in ensemble.ids:
+            config[f"server.{other}"] += f";{ensemble.port(sid)}"
+    leader = ensemble.start().await_leader()
+    follower, gone = (sid for sid in ensemble.ids if sid != leader)
+    if ensemble[follower].kind == "java":
+        pytest.skip("a Java server is not asked whether it may stop")
+    ensemble.stop(gone)
+    allowed, reason = may_stop(ensemble[follower])
+    assert not allowed
+    assert "same address" in reason
+
+
 def test_a_server_may_stop_only_while_the_others_are_a_quorum(ensemble):
     leader = ensemble.await_leader()
     follower, gone = (sid for sid in ensemble.ids if sid != leader)

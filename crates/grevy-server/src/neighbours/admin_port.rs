@@ -1,7 +1,7 @@
 //! Questions to the admin servers of other members, for what the four-letter words there do not tell.
 
-use super::LONGEST_LIST;
 use super::port::Port;
+use super::{Among, LONGEST_LIST};
 use crate::config::AdminServer;
 use crate::parts::Parts;
 use grevy_proto::HostPort;
@@ -20,13 +20,11 @@ impl AdminPort {
     ///
     /// # Errors
     /// The reason why the member cannot be asked there.
-    pub(super) fn find(
-        parts: &Parts,
-        mine: Option<&Member>,
-        member: &Member,
-    ) -> Result<Self, String> {
+    pub(super) fn find(parts: &Parts, among: Among<'_>, member: &Member) -> Result<Self, String> {
         let server = parts.config.administration.server.as_ref();
-        let (address, commands) = admin_address(server, mine, member)?;
+        let find = |member: &Member| admin_address(server, among.mine(), member);
+        let (address, commands) = find(member)?;
+        let address = among.unshared(address, |other| Some(find(other).ok()?.0))?;
         Ok(Self {
             port: Port::find(address)?,
             commands: commands.to_owned(),

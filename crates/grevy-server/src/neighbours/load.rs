@@ -3,7 +3,7 @@
 //! Operators have to allow the words `load` and `slow`. So a server that refuses them is asked at its
 //! admin port, where both are commands.
 
-use super::{AdminPort, Contact, LONGEST_LIST, Port, address, each};
+use super::{AdminPort, Among, Contact, LONGEST_LIST, Port, address, each};
 use crate::parts::Parts;
 use grevy_node::EnsembleMembers;
 use grevy_proto::ServerId;
@@ -26,22 +26,22 @@ pub fn ask_all(
     membership: &EnsembleMembers,
     me: ServerId,
 ) -> BTreeMap<ServerId, Result<Told, String>> {
-    each(membership, me, |mine, member| {
+    each(membership, me, |among, member| {
         // ZooKeeper's servers log a warning about each word that they do not know.
-        let neighbour = Contact::find(parts, mine, member).and_then(|contact| contact.ask());
+        let neighbour = Contact::find(parts, among, member).and_then(|contact| contact.ask());
         if neighbour.is_ok_and(|neighbour| !neighbour.is_grevy) {
             return Err("a server of ZooKeeper has no statistics".to_owned());
         }
-        let refusal = match by_words(parts, mine, member) {
+        let refusal = match by_words(parts, among, member) {
             Ok(told) => return Ok(told),
             Err(refusal) => refusal,
         };
-        by_admin_port(parts, mine, member).map_err(|why| format!("{refusal}; {why}"))
+        by_admin_port(parts, among, member).map_err(|why| format!("{refusal}; {why}"))
     })
 }
 
-fn by_words(parts: &Parts, mine: Option<&Member>, member: &Member) -> Result<Told, String> {
-    let port = Port::find(address(parts, mine, member)?)?;
+fn by_words(parts: &Parts, among: Among<'_>, member: &Member) -> Result<Told, String> {
+    let port = Port::find(address(parts, among, member)?)?;
     let ask = |word: &str| {
         let answer = port.exchange(word.as_bytes(), LONGEST_LIST);
         let answer = answer.map_err(|error| format!("{port}: {error}"))?;
@@ -57,8 +57,8 @@ fn by_words(parts: &Parts, mine: Option<&Member>, member: &Member) -> Result<Tol
     })
 }
 
-fn by_admin_port(parts: &Parts, mine: Option<&Member>, member: &Member) -> Result<Told, String> {
-    let port = AdminPort::find(parts, mine, member)?;
+fn by_admin_port(parts: &Parts, among: Among<'_>, member: &Member) -> Result<Told, String> {
+    let port = AdminPort::find(parts, among, member)?;
     let load = port.ask("load", "paths")?;
     let mut slow = port.ask("slow_requests", "slow_requests")?;
     Ok(Told {

@@ -1,6 +1,7 @@
 //! The other servers of the ensemble, as they tell their clients. Every server answers the word
 //! `srvr`, whatever its version, and also ZooKeeper's own.
 
+mod addresses;
 mod admin_port;
 pub mod balance;
 pub mod load;
@@ -9,10 +10,11 @@ pub(crate) mod progress;
 pub mod stop;
 
 use crate::parts::Parts;
+pub use addresses::{Among, address};
 use admin_port::AdminPort;
 use grevy_node::EnsembleMembers;
 use grevy_proto::membership::Member;
-use grevy_proto::{HostPort, ServerId, SessionId, Zxid};
+use grevy_proto::{ServerId, SessionId, Zxid};
 use port::Port;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -50,7 +52,7 @@ struct Contacts(BTreeMap<ServerId, Result<Contact, String>>);
 
 impl Contacts {
     fn find(parts: &Parts, membership: &EnsembleMembers, me: ServerId) -> Self {
-        let find = |mine: Option<&_>, member: &_| Contact::find(parts, mine, member);
+        let find = |among: Among<'_>, member: &_| Contact::find(parts, among, member);
         Self(each(membership, me, find))
     }
 
@@ -67,10 +69,10 @@ enum Contact {
 }
 
 impl Contact {
-    fn find(parts: &Parts, mine: Option<&Member>, member: &Member) -> Result<Self, String> {
-        match address(parts, mine, member) {
+    fn find(parts: &Parts, among: Among<'_>, member: &Member) -> Result<Self, String> {
+        match address(parts, among, member) {
             Ok(address) => Port::find(address).map(Self::Clients),
-            Err(unknown) => match AdminPort::find(parts, mine, member) {
+            Err(unknown) => match AdminPort::find(parts, among, member) {
                 Ok(port) => Ok(Self::Admin(port, unknown)),
                 Err(why) => Err(format!("{unknown}; {why}")),
             },
@@ -108,15 +110,15 @@ pub fn sessions(
     membership: &EnsembleMembers,
     me: ServerId,
 ) -> BTreeMap<SessionId, (ServerId, String)> {
-    let lists = each(membership, me, |mine, member| {
-        let port = address(parts, mine, member).and_then(Port::find);
+    let lists = each(membership, me, |among, member| {
+        let port = address(parts, among, member).and_then(Port::find);
         let list = port.map(|port| port.exchange(b"cons", LONGEST_LIST));
         match list {
             // The list has at least the connection of the question.
             Ok(Ok(list)) if list.trim_start().starts_with('/') => {
                 Ok(list.lines().filter_map(client).collect())
             }
-            _ => AdminPort::find(parts, mine, member)?
+            _ => AdminPort::find(parts, among, member)?
                 .ask("connections", "connections")
                 .map(|facts| clients(&facts)),
         }
@@ -159,15 +161,14 @@ fn client(line: &str) -> Option<(SessionId, String)> {
     Some((SessionId(session.cast_signed()), address.to_owned()))
 }
 
-/// Puts a question to all other members at the same time. `ask` gets this server's own member, too.
+/// Puts a question to all other members at the same time.
 fn each<T: Send>(
     membership: &EnsembleMembers,
     me: ServerId,
-    ask: impl Fn(Option<&Member>, &Member) -> Result<T, String> + Sync,
+    ask: impl Fn(Among<'_>, &Member) -> Result<T, String> + Sync,
 ) -> BTreeMap<ServerId, Result<T, String>> {
     let others = membership.members.iter().filter(|(id, _)| **id != me);
-    let mine = membership.members.get(&me);
-    at_once(others, |member| ask(mine, member))
+    at_once(others, |member| ask(Among { membership, me }, member))
 }
 
 /// Runs `ask` for each server on a thread of its own.
@@ -191,35 +192,6 @@ fn at_once<'a, S: Sync + 'a, T: Send>(
         });
         answers.collect()
     })
-}
-
-/// Returns the address at which a member serves clients. Without one in the configuration, servers on
-/// other hosts have the same port as this one.
-///
-/// # Errors
-/// The reason why nobody can tell.
-pub fn address(parts: &Parts, mine: Option<&Member>, member: &Member) -> Result<HostPort, String> {
-    let host_of = |member: &Member| member.addresses.first().map(|at| at.host.clone());
-    let host = || host_of(member);
-    let mut address = match &member.client {
-        Some(client) => client.clone(),
-        None if mine.and_then(host_of) == host() => {
-            return Err("its line in the configuration lacks the port for clients".to_owned());
-        }
-        None => {
-            let own = parts.serving.client_port.wanted();
-            let own = own.ok_or("its port for clients without TLS is not known")?;
-            let host = host().ok_or("its address is not known")?;
-            HostPort {
-                host,
-                port: own.port,
-            }
-        }
-    };
-    if address.is_wildcard() {
-        address.host = host().ok_or("its address is not known")?;
-    }
-    Ok(address)
 }
 
 /// Reads the answer of a server that serves.

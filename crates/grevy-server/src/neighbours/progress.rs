@@ -3,7 +3,7 @@
 //! A Java follower acknowledges transactions far sooner than it applies them, and keeps the rest in its heap. No packet
 //! between servers tells of that queue. The word `srvr` does, and so the leader can slow busy writers down in time.
 
-use super::{Port, address, ask_at};
+use super::{Among, Port, address, ask_at};
 use crate::parts::Parts;
 use grevy_proto::{ServerId, Zxid};
 use grevy_zab::LinkId;
@@ -65,8 +65,9 @@ fn ask(parts: &Parts, server: ServerId) -> Result<Zxid, String> {
         let membership = node.peer().members().committed().clone();
         (node.config().server_id, membership)
     });
-    let members = &membership.members;
-    let member = members.get(&server).ok_or("it is no member yet")?;
-    let port = Port::find(address(parts, members.get(&me), member)?)?;
+    let membership = &membership;
+    let member = membership.members.get(&server);
+    let member = member.ok_or("it is no member yet")?;
+    let port = Port::find(address(parts, Among { membership, me }, member)?)?;
     ask_at(&port).map(|neighbour| neighbour.zxid)
 }

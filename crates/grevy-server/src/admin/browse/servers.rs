@@ -3,7 +3,7 @@
 use super::super::{Admin, reply};
 use super::{Refused, Visitor};
 use crate::inspect::ensemble;
-use crate::neighbours::{address, ask_all};
+use crate::neighbours::{Among, address, ask_all};
 use crate::parts::Parts;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -26,7 +26,10 @@ fn servers(parts: &Parts) -> Vec<Value> {
     let here = parts.tree.read().last_zxid();
     let others = answers.values().flatten().map(|answer| answer.zxid);
     let newest = others.fold(here, Ord::max);
-    let mine = report.membership.members.get(&report.id);
+    let among = Among {
+        membership: &report.membership,
+        me: report.id,
+    };
     let members = report.membership.members.iter();
     let member = members.map(|(id, member)| {
         let host = member
@@ -59,7 +62,7 @@ fn servers(parts: &Parts) -> Vec<Value> {
             }
             // A server that cannot be asked may be well.
             Err(why) => {
-                let is_asked = address(parts, mine, member).is_ok();
+                let is_asked = address(parts, among, member).is_ok();
                 facts[if is_asked { "missing" } else { "unknown" }] = why.into();
             }
         }
