@@ -60,11 +60,21 @@ pub fn memory_limit() -> u64 {
     let machine = fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let machine = kilobytes(&machine, "MemTotal:");
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let limit = |file: PathBuf| fs::read_to_string(file).ok()?.trim().parse().ok();
-    let limits = limit_files(&groups).into_iter().filter_map(limit);
+    let limits = group_limits(&groups, |file| fs::read_to_string(file).ok());
     let limits = limits.chain(super::granted::memory());
     let least = limits.chain((machine > 0).then_some(machine)).min();
     least.unwrap_or(0)
+}
+
+/// Returns the limits for the memory of these control groups, in bytes. In version 1, a container also finds those of hidden groups.
+fn group_limits(groups: &str, read: impl Fn(&Path) -> Option<String>) -> impl Iterator<Item = u64> {
+    let limits = move |file: PathBuf| {
+        let own = read(&file).and_then(|text| text.trim().parse().ok());
+        let stat = own.and_then(|_| read(&file.with_file_name("memory.stat")));
+        let inherited = stat.map(|stat| number(&stat, "hierarchical_memory_limit "));
+        own.into_iter().chain(inherited.filter(|limit| *limit > 0))
+    };
+    limit_files(groups).into_iter().flat_map(limits)
 }
 
 /// Returns the files that may limit the memory of these control groups: their own, and those of all groups above them.
@@ -168,6 +178,19 @@ mod tests {
             2 << 20
         );
         assert_eq!(kilobytes("VmRSS: many\n", "VmRSS:"), 0);
+    }
+
+    #[test]
+    fn the_limit_of_a_hidden_group_above_a_container_counts() {
+        let read = |file: &Path| match file.to_str()?.strip_prefix("/sys/fs/cgroup/memory/")? {
+            "memory.limit_in_bytes" => Some("9223372036854771712\n".to_owned()),
+            "memory.stat" => Some("rss 5\nhierarchical_memory_limit 536870912\n".to_owned()),
+            _ => None,
+        };
+        assert_eq!(
+            group_limits("4:memory:/task/one\n", read).min(),
+            Some(512 << 20)
+        );
     }
 
     #[test]
