@@ -94,3 +94,22 @@ def test_changes_of_clients_that_leave_are_written(new_server):
         (names,) = wire.ok(Op.GET_CHILDREN, records.path_and_watch("/"))
     assert {f"/{name}" for name in names if name.startswith("left-")} <= written
     assert lines[-1]["operation"] == "serverStop"
+
+
+def test_the_level_of_the_log_hides_no_audited_change(new_server):
+    server = new_server(kind="grevy", config=AUDIT)
+    server.environment = {"GREVY_LOG": "error"}
+    change_everything(server.start())
+    server.stop()
+    assert any(line["operation"] == "setData" and line["result"] == "success" for line in audited(server))
+    assert "stopping" not in server.log.read_text()
+
+
+@pytest.mark.parametrize("level", ["", "warning"])
+def test_an_empty_or_unknown_level_of_the_log_hides_no_line(new_server, level):
+    server = new_server(kind="grevy")
+    server.environment = {"GREVY_LOG": level}
+    server.start().stop()
+    log = server.log.read_text()
+    assert "stopping" in log
+    assert ("GREVY_LOG=" in log) == bool(level)

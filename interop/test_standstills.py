@@ -256,3 +256,17 @@ def test_an_observer_that_stood_still_keeps_its_follower(new_ensemble):
             time.sleep(2)
         client.ok(Op.SET_DATA, records.set_data("/"))
     assert not ensemble.log_says(4, "nothing was heard for")
+
+
+def test_an_audit_log_on_a_terminal_that_nobody_reads_does_not_keep_a_server_from_stopping(new_server):
+    server = new_server(kind="grevy", config={"audit.enable": "true", "forceSync": "no"})
+    reader, terminal = os.openpty()
+    with open(reader, "rb"), open(terminal, "wb"):
+        server.preexec = lambda: os.dup2(terminal, 2)
+        with Wire(server.start().port) as client:
+            client.connect()
+            # A long line blocks although the terminal has room for its beginning.
+            for number in range(100):
+                client.ok(Op.CREATE, records.create(f"/{number}" + "x" * 3000))
+        server.process.terminate()
+        assert server.process.wait(30) == 0

@@ -25,12 +25,15 @@ use std::time::Instant;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::{error, info, warn};
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 /// Port and data directory of a server without a configuration.
 const DEFAULT_PORT: &str = "2181";
 const DEFAULT_DATA_DIR: &str = "./grevy-data";
+/// The level of the log without GREVY_LOG.
+const USUAL_LEVEL: &str = "info";
 
 #[derive(Debug, Default, Args)]
 #[command(after_help = "\
@@ -139,6 +142,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
         server
             .run(async {
                 tokio::select! {
+                    biased;
                     _ = terminate.recv() => supervisor.stopping(),
                     _ = interrupt.recv() => supervisor.stopping(),
                     () = storage.returned() => {
@@ -166,12 +170,17 @@ pub fn run(arguments: &Arguments) -> ExitCode {
 fn end_by_signals_while_starting() -> Arc<AtomicBool> {
     let is_starting = Arc::new(AtomicBool::new(true));
     if std::process::id() == 1 {
-        for signal in [SIGTERM, SIGINT] {
-            // Without the handler, the server runs as well.
-            let _ = register_conditional_shutdown(signal, 128 + signal, is_starting.clone());
-        }
+        end_by_signals(&is_starting);
     }
     is_starting
+}
+
+/// Lets SIGTERM and Ctrl-C end the process at once while the flag is set.
+fn end_by_signals(flag: &Arc<AtomicBool>) {
+    for signal in [SIGTERM, SIGINT] {
+        // Without the handler, the server runs as well.
+        let _ = register_conditional_shutdown(signal, 128 + signal, flag.clone());
+    }
 }
 
 /// Lets a write beyond the limit for the size of files (`ulimit -f`) fail like any other. By default, the system ends
@@ -184,6 +193,8 @@ fn outlive_size_limit() {
 /// Restarts the server in the same process, so that a supervisor notices nothing. Returns only if
 /// the system refuses that.
 fn start_anew() -> ExitCode {
+    // Nobody waits for signals any more, and the new program would not know of them.
+    end_by_signals(&Arc::new(AtomicBool::new(true)));
     repeats::sum_up_all();
     info!("the disk accepts writes again; restarting the server");
     STDERR.finish();
@@ -248,9 +259,11 @@ fn start_logging() {
     if STDERR.is_file() {
         STDERR.write_apart();
     }
-    let filter = EnvFilter::try_from_env("GREVY_LOG").unwrap_or_else(|_| EnvFilter::new("info"));
+    let wanted = std::env::var("GREVY_LOG").unwrap_or_default();
+    let filter = log_filter(wanted.trim());
+    let is_mistaken = filter.is_none();
     let builder = tracing_subscriber::fmt()
-        .with_env_filter(filter)
+        .with_env_filter(filter.unwrap_or_else(|| EnvFilter::new(USUAL_LEVEL)))
         .with_target(false)
         .with_ansi(std::io::stderr().is_terminal())
         .with_writer(&STDERR);
@@ -261,6 +274,26 @@ fn start_logging() {
         }
         _ => builder.finish().with(Repeats).init(),
     }
+    if is_mistaken {
+        warn!(
+            "GREVY_LOG={wanted} is no level, so {USUAL_LEVEL} is used; write error, warn, info, debug or trace"
+        );
+    }
+}
+
+/// Returns the filter for a value of GREVY_LOG; `None` for a mistake. The level does not hold for the audit log.
+fn log_filter(wanted: &str) -> Option<EnvFilter> {
+    let wanted = if wanted.is_empty() {
+        USUAL_LEVEL
+    } else {
+        wanted
+    };
+    // Any other word would pass for a module, and hide the lines of all others.
+    let is_word = wanted.chars().all(char::is_alphabetic);
+    if is_word && wanted != "grevy" && wanted.parse::<LevelFilter>().is_err() {
+        return None;
+    }
+    EnvFilter::try_new(format!("{}=info,{wanted}", repeats::AUDIT)).ok()
 }
 
 /// Returns the exit code of a server that could not start.

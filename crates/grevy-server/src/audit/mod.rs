@@ -109,7 +109,9 @@ impl AuditLog {
         })]);
         let queue = self.queue.write().take();
         if queue.is_some_and(|queue| !queue.close(PATIENCE)) {
+            // A line with this module's target would wait for the same reader.
             error!(
+                target: "grevy_server",
                 "stopping although the last lines of the audit log are not written: its disk or \
                  its reader does not respond"
             );
