@@ -7,6 +7,13 @@ use grevy_tls::{Password, Role, Settings, Store};
 use std::collections::HashMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::channel;
+use std::time::Duration;
+
+/// Longest time for which a new connection waits for changed files.
+const RENEWING: Duration = Duration::from_millis(100);
 
 /// Variable that turns TLS on or off.
 const SWITCH: &str = "GREVY_TLS";
@@ -133,12 +140,30 @@ fn load(mut settings: Settings) -> Result<Tls, String> {
         settings.trust_store = Some(Store::new(file, ""));
     }
     let tls = grevy_tls::Tls::load(settings).map_err(|error| error.to_string())?;
+    let (tls, renewing) = (Arc::new(tls), Arc::default());
     Ok(Tls::from_source(move || {
-        // A command may run for longer than its certificate is valid. If the new files cannot be used
-        // yet, the next connection tries again.
-        drop(tls.renew());
+        renew_apart(&tls, &renewing);
         tls.client()
     }))
+}
+
+/// Reads changed files, because a command may run for longer than its certificate is valid. A disk that hangs must not stop
+/// the session's thread, so another one reads. If the new files cannot be used yet, the next connection tries again.
+fn renew_apart(tls: &Arc<grevy_tls::Tls>, renewing: &Arc<AtomicBool>) {
+    if renewing.swap(true, Ordering::Relaxed) {
+        return;
+    }
+    let (tls, flag) = (tls.clone(), renewing.clone());
+    let (done, is_done) = channel::<()>();
+    let started = std::thread::Builder::new().spawn(move || {
+        drop(tls.renew());
+        flag.store(false, Ordering::Relaxed);
+        drop(done);
+    });
+    match started {
+        Ok(_) => _ = is_done.recv_timeout(RENEWING),
+        Err(_) => renewing.store(false, Ordering::Relaxed),
+    }
 }
 
 /// Returns the file with the authorities that the system trusts. As with OpenSSL, `SSL_CERT_FILE` may

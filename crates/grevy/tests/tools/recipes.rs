@@ -59,7 +59,7 @@ impl Held {
 
 /// Repeats a four-letter word until the answer contains `part`. Only these words show that a watch
 /// is set, or that a client waits in the queue.
-fn wait_for(server: &TestServer, word: &str, part: &str) {
+pub fn wait_for(server: &TestServer, word: &str, part: &str) {
     let end = Instant::now() + crate::test_server::PATIENCE;
     loop {
         let mut stream = TcpStream::connect(&server.address).expect("the server listens");
@@ -323,6 +323,71 @@ fn a_signal_ends_a_watch_whose_reader_hangs() {
     server.ok(&["create", "/w"]);
     terminate(&child);
     assert_eq!(exit_code(&mut child), Some(143));
+}
+
+#[test]
+fn watch_goes_on_after_a_failed_command_although_the_reader_of_messages_hangs() {
+    let server = TestServer::new("stuck-failure");
+    let (full, _reader) = full_stream();
+    let mut command = server.command(&["watch", "/w", "--", "sh", "-c", "echo ran; exit 1"]);
+    let watch = command.stdout(Stdio::piped()).stderr(full).spawn();
+    let mut child = watch.expect("the command can be run");
+    wait_for(&server, "wchs", "Total watches:1");
+    server.ok(&["create", "/w"]);
+    server.ok(&["delete", "/w"]);
+    let (sender, lines) = std::sync::mpsc::channel();
+    let stdout = BufReader::new(child.stdout.take().expect("it is piped"));
+    std::thread::spawn(move || stdout.lines().try_for_each(|line| sender.send(line)));
+    let second = (0..2).all(|_| lines.recv_timeout(crate::test_server::PATIENCE).is_ok());
+    terminate(&child);
+    assert_eq!((second, exit_code(&mut child)), (true, Some(143)));
+}
+
+#[test]
+fn a_taken_lock_has_its_exit_code_although_the_message_cannot_be_printed() {
+    let server = TestServer::new("stuck-timeout");
+    let mut first = Held::start(&server, &["lock", "/l"]);
+    first.held();
+    let [(broken, _), (full, _reader)] = [full_stream(), full_stream()];
+    for stderr in [broken, full] {
+        let mut command = server.command(&["lock", "/l", "--wait", "0", "--", "true"]);
+        let mut child = command.stderr(stderr).spawn().expect("it can be run");
+        assert_eq!(exit_code(&mut child), Some(124));
+    }
+    assert_eq!(first.release().0, 0);
+}
+
+#[test]
+fn a_warning_that_cannot_be_printed_does_not_use_up_a_short_session() {
+    let server = TestServer::new("stuck-warning");
+    let words = ["lock", "/l", "--timeout", "4000", "--grace", "7000"];
+    assert!(succeeds_in_time(|_| {
+        let (full, _reader) = full_stream();
+        let mut command = server.command(&[&words[..], &["--", "true"]].concat());
+        let mut child = command.stderr(full).spawn().expect("it can be run");
+        exit_code(&mut child) == Some(0)
+    }));
+}
+
+#[test]
+fn watch_returns_the_exit_code_of_its_command_although_the_parent_ignores_sigchld() {
+    let server = TestServer::new("watch-no-sigchld");
+    let script = "trap '' CHLD; exec \"$0\" watch / --once --server \"$1\" -- sh -c 'exit 7'";
+    let mut child = Command::new("bash")
+        .args(["-c", script, env!("CARGO_BIN_EXE_grevy"), &server.address])
+        .spawn()
+        .expect("bash can be run");
+    assert_eq!(exit_code(&mut child), Some(7));
+}
+
+#[test]
+fn watch_syncs_first_if_it_is_asked_to() {
+    let server = TestServer::new("watch-sync");
+    assert_eq!(
+        server.ok(&["watch", "/", "--once", "--sync"]),
+        "created /\n"
+    );
+    wait_for(&server, "mntr", "zk_op_count_sync\t1\n");
 }
 
 #[test]

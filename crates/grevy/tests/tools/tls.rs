@@ -1,9 +1,11 @@
 //! Tests commands that connect with TLS.
 
-use crate::test_server::{TestServer, directory, finish};
+use crate::test_server::{TestServer, directory, exit_code, finish};
 use grevy_tls::testing::{Authority, pem};
 use std::fs;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 
 /// A server whose port takes both plain connections and TLS, and files for clients.
 struct Secure {
@@ -45,6 +47,40 @@ impl Secure {
         command.envs(variables.iter().copied());
         finish(command)
     }
+}
+
+#[test]
+fn a_lock_is_held_through_restarts_although_the_file_with_authorities_hangs() {
+    let mut secure = Secure::new("tls-hanging-file");
+    let (server, ca) = (&mut secure.server, secure.ca.with_extension("own"));
+    fs::copy(&secure.ca, &ca).expect("a file for the test");
+    let mut lock = server.command(&[
+        "lock",
+        "/l",
+        "--timeout=30000",
+        "--",
+        "sh",
+        "-c",
+        "echo; exec cat",
+    ]);
+    lock.env("GREVY_CA", &ca).env("GREVY_CERT", &secure.cert);
+    lock.stdin(Stdio::piped()).stdout(Stdio::piped());
+    lock.stderr(Stdio::null());
+    let mut child = lock.spawn().expect("the command can be run");
+    let mut stdout = child.stdout.take().expect("it is piped");
+    stdout.read_exact(&mut [0]).expect("the command runs");
+    // A pipe without a writer cannot be opened, like a file on a mount that hangs.
+    fs::remove_file(&ca).expect("it is there");
+    let made = Command::new("mkfifo").arg(&ca).status();
+    assert!(made.expect("mkfifo can be run").success());
+    // Files are read when two connections in a row have found the same change.
+    for _ in 0..2 {
+        server.kill();
+        server.restart();
+        crate::recipes::wait_for(server, "cons", "sid=");
+    }
+    drop(child.stdin.take());
+    assert_eq!(exit_code(&mut child), Some(0));
 }
 
 #[test]
