@@ -67,6 +67,7 @@ impl Events {
         ];
         let streams = {
             let _inside = runtime.enter();
+            keep_exit_statuses().map_err(failed)?;
             kinds
                 .into_iter()
                 // nohup(1) wants them to be ignored.
@@ -116,6 +117,12 @@ impl Events {
             }
         }
     }
+}
+
+/// Lets this process wait for its commands. A parent may have left SIGCHLD ignored, and the system would drop their
+/// statuses. Must be called in a tokio runtime; the handler stays for good.
+pub(crate) fn keep_exit_statuses() -> std::io::Result<()> {
+    signal(SignalKind::child()).map(drop)
 }
 
 /// Returns true if this process was started with the signal ignored, as by nohup(1). Only Linux tells.

@@ -189,8 +189,8 @@ fn dispatch(tool: &Tool, out: &mut dyn Write) -> Result<u8, Failure> {
 
 /// Prints the message of a command that ran another one, and returns its exit code.
 fn report(ran: Ran) -> u8 {
-    if let Some(message) = &ran.message {
-        eprintln!("grevy: {message}");
+    if let Some(message) = ran.message {
+        output::say(message);
     }
     ran.exit_code
 }

@@ -10,7 +10,9 @@ use grevy_tree::EphemeralType;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 use std::io::{self, Write};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, channel};
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 /// `--output`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Args)]
@@ -142,24 +144,27 @@ pub fn put_stat(object: &mut Map<String, Value>, stat: &StatPersisted) {
     object.extend(fields.map(|(name, value)| (name.to_owned(), value)));
 }
 
-/// Prints a message on standard error if that is possible. A failed `eprintln!` ends the process, which must not happen while
-/// it guards a command.
-pub(crate) fn say(text: std::fmt::Arguments<'_>) {
-    let _ = writeln!(io::stderr(), "grevy: {text}");
+/// Prints a message on standard error if that is possible, but does not wait for a stopped terminal or a full pipe. A session's
+/// thread has to ping, and a failed `eprintln!` would end the process. The result's sender is dropped when the message is done with.
+pub(crate) fn say_apart(text: String) -> Receiver<()> {
+    /// Number of waiting messages from which on further ones are left out.
+    const MOST_WAITING: usize = 8;
+    /// Has a clone for each waiting message.
+    static WAITING: LazyLock<Arc<()>> = LazyLock::new(Arc::default);
+    let (done, is_done) = channel();
+    if Arc::strong_count(&WAITING) <= MOST_WAITING {
+        let place = WAITING.clone();
+        // Without a thread, the message is left out.
+        drop(std::thread::Builder::new().spawn(move || {
+            let _ = writeln!(io::stderr(), "grevy: {text}");
+            drop((place, done));
+        }));
+    }
+    is_done
 }
 
-/// Like [`say`], but does not wait for a stopped terminal or a full pipe, because a session's thread has to ping. Leaves
-/// the message out while an earlier one waits.
-pub(crate) fn say_apart(text: String) {
-    static IS_WAITING: AtomicBool = AtomicBool::new(false);
-    if IS_WAITING.swap(true, Ordering::Relaxed) {
-        return;
-    }
-    let started = std::thread::Builder::new().spawn(move || {
-        say(format_args!("{text}"));
-        IS_WAITING.store(false, Ordering::Relaxed);
-    });
-    if started.is_err() {
-        IS_WAITING.store(false, Ordering::Relaxed);
-    }
+/// Like [`say_apart`], but waits a second at most for the message to be printed. A reader that hangs must not keep a
+/// command running, a lock held, or signals unanswered.
+pub(crate) fn say(text: String) {
+    let _ = say_apart(text).recv_timeout(Duration::from_secs(1));
 }

@@ -115,6 +115,7 @@ impl Admin {
             server.is_late = answer.is_none();
             let facts = answer.and_then(Result::ok);
             let rank = facts.as_ref().map_or(Rank::Silent, Rank::of);
+            server.is_read_only = rank == Rank::ReadOnly;
             (rank, facts.as_ref().and_then(committed), server)
         };
         let all: Vec<_> = servers.into_iter().zip(answers).map(rank).collect();

@@ -37,6 +37,8 @@ pub struct AdminServer {
     answers: Arc<AtomicBool>,
     /// Whether the servers were ranked without waiting for this one's answer.
     pub is_late: bool,
+    /// Whether the server was in read-only mode when it was ranked.
+    pub is_read_only: bool,
 }
 
 impl AdminServer {
@@ -59,6 +61,7 @@ impl AdminServer {
             },
             answers: Arc::default(),
             is_late: false,
+            is_read_only: false,
         })
     }
 

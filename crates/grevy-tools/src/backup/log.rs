@@ -97,12 +97,18 @@ pub fn follow(
     }
     let is_own = |backup: &&Backup| history.is_some_and(|it| it.has_backup(backup.zxid));
     let is_behind = |backup: &&Backup| chain.is_none_or(|chain| !chain.contains(backup.zxid));
-    let Some(newest) = backups.iter().filter(is_own).max().filter(is_behind) else {
+    // The times of files may be wrong.
+    let is_taken = |backup: &Backup| taken == Some(&backup.name);
+    let newest = backups
+        .iter()
+        .filter(is_own)
+        .max_by_key(|it| (is_taken(it), *it));
+    let Some(newest) = newest.filter(is_behind) else {
         return Ok(missing);
     };
     let start = Start {
         after: newest.zxid,
-        decided_by: match taken == Some(&newest.name) {
+        decided_by: match is_taken(newest) {
             true => Timestamp::MAX,
             false => newest.written,
         },

@@ -136,9 +136,13 @@ impl Place {
         let mut items = Vec::new();
         for entry in entries {
             let entry = entry.map_err(failed)?;
-            // Another process may delete old backups meanwhile.
-            if let Ok(metadata) = entry.metadata()
-                && metadata.is_file()
+            // A piece that the list lacks would make the log behind it look useless.
+            let metadata = match fs::metadata(entry.path()) {
+                // Another process may delete old backups meanwhile.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                found => found.map_err(|error| Failure::file(&entry.path(), "read", &error))?,
+            };
+            if metadata.is_file()
                 && let Ok(name) = entry.file_name().into_string()
             {
                 items.push(Item {

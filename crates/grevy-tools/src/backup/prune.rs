@@ -8,6 +8,7 @@ use crate::exit::Failure;
 use grevy_proto::Zxid;
 use grevy_storage::names::Name;
 use jiff::Timestamp;
+use std::collections::BTreeSet;
 
 /// A backup in a place. Zxids do not tell the age: a new ensemble begins with low ones.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -89,9 +90,43 @@ pub fn delete_old(place: &Place, keep: usize, newest: &str) -> Result<Pruned, Fa
         }
     }
     kept.append(&mut old);
-    let histories = Histories::read(place, kept.into_iter().map(|backup| backup.zxid))?;
-    for path in histories.useless() {
-        place.delete(&path)?;
-    }
+    delete_useless_log(place, &kept.iter().map(|backup| backup.zxid).collect())?;
     Ok(pruned)
+}
+
+/// Deletes the log that none of the `kept` backups needs, unless another process has added a backup meanwhile.
+fn delete_useless_log(place: &Place, kept: &BTreeSet<Zxid>) -> Result<(), Failure> {
+    let histories = Histories::read(place, kept.iter().copied())?;
+    // A backup comes before its log, so this list has the backups of all pieces that were seen.
+    if backups(place)?.iter().any(|it| !kept.contains(&it.zxid)) {
+        return Ok(());
+    }
+    histories
+        .useless()
+        .iter()
+        .try_for_each(|path| place.delete(path))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::backup::scratch::Scratch;
+    use std::fs;
+
+    #[test]
+    fn the_log_behind_the_backup_of_another_process_stays() {
+        let folder = Scratch::new().expect("a directory for the test");
+        let piece = folder.path().join("log/7-9-20270101T000000.000Z");
+        fs::create_dir(folder.path().join("log")).expect("it is new");
+        let backup = folder.path().join("snapshot.7");
+        for file in [&piece, &backup] {
+            fs::write(file, "").expect("there is room");
+        }
+        let (place, known) = (Place::Folder(folder.path().to_owned()), [Zxid(3)].into());
+        assert_eq!(delete_useless_log(&place, &known), Ok(()));
+        assert!(piece.exists());
+        fs::remove_file(backup).expect("it is there");
+        assert_eq!(delete_useless_log(&place, &known), Ok(()));
+        assert!(!piece.exists());
+    }
 }

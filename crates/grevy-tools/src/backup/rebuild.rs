@@ -5,7 +5,7 @@ use super::place::Place;
 use super::scratch::Scratch;
 use crate::exit::{Exit, Failure};
 use crate::files::replay::Replay;
-use grevy_proto::txn::{DIGEST_VERSION, TxnEntry};
+use grevy_proto::txn::{DIGEST_VERSION, TxnDigest, TxnEntry};
 use grevy_proto::{Decode, Zxid};
 use grevy_storage::log::{LogReader, Step, follows};
 use grevy_storage::snapshot::{self, Trailers};
@@ -40,6 +40,14 @@ pub fn rebuild(
     moment: Moment,
     scratch: &Scratch,
 ) -> Result<Rebuilt, Failure> {
+    if was_taken_back(place, way) {
+        let text = format!(
+            "{} has a write that the ensemble has taken back: a server in read-only mode may have handed it out. \
+             Nothing has changed; move that backup elsewhere, and try again",
+            place.show(backup)
+        );
+        return Err(Failure::new(Exit::Finding, text));
+    }
     let file = place.local(backup)?;
     let damaged = |name: &str, why: String| {
         let text = format!(
@@ -69,7 +77,7 @@ pub fn rebuild(
             break;
         }
     }
-    let mut differs_since = walk.replay.differs_since();
+    let mut differs_since = walk.replay.differs_in_all_charsets_since();
     // Without a later transaction, no digest has shown yet that the backup is of this log's history. A Java leader's
     // digests of other paths than ASCII depend on its locale.
     if walk.count == 0
@@ -103,19 +111,37 @@ pub fn rebuild(
     })
 }
 
-/// Whether a piece shows that its history had no state with `digest` at `zxid`. A damaged one shows nothing.
-fn contradicts(piece: &Path, zxid: Zxid, digest: i64) -> bool {
-    let Ok(mut reader) = LogReader::open(&RealDisk, piece) else {
+/// Whether the log goes on into a later epoch without the backup's last transaction. A damaged piece shows nothing.
+fn was_taken_back(place: &Place, way: &Way) -> bool {
+    // A Java server's backup may have the zxid with which an epoch begins, which no transaction has.
+    let may_lack =
+        |piece: &&Piece| piece.last.epoch() > way.backup.epoch() && way.backup.counter() > 0;
+    let piece = way.witness.as_ref().filter(may_lack);
+    let Some(file) = piece.and_then(|piece| place.local(&piece.path()).ok()) else {
         return false;
     };
+    let found = first_from(&file, way.backup);
+    place.release(&file);
+    found.is_some_and(|(zxid, _)| zxid != way.backup)
+}
+
+/// Whether a piece shows that its history had no state with `digest` at `zxid`. A damaged one shows nothing.
+fn contradicts(piece: &Path, zxid: Zxid, digest: i64) -> bool {
+    let told = first_from(piece, zxid).filter(|(found, _)| *found == zxid);
+    let told = told.and_then(|(_, told)| told);
+    told.is_some_and(|it| it.version == DIGEST_VERSION && it.digest != digest)
+}
+
+/// Returns the first transaction of a piece from `zxid` on, with its digest.
+fn first_from(piece: &Path, zxid: Zxid) -> Option<(Zxid, Option<TxnDigest>)> {
+    let mut reader = LogReader::open(&RealDisk, piece).ok()?;
     while let Ok(Step::Record(record)) = reader.read() {
-        if record.zxid == zxid {
-            let told = TxnEntry::from_bytes(record.entry).ok();
-            let told = told.and_then(|entry| entry.digest);
-            return told.is_some_and(|it| it.version == DIGEST_VERSION && it.digest != digest);
+        if record.zxid >= zxid {
+            let entry = TxnEntry::from_bytes(record.entry).ok();
+            return Some((record.zxid, entry.and_then(|entry| entry.digest)));
         }
     }
-    false
+    None
 }
 
 /// A replay on its way to a moment.

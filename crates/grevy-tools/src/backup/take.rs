@@ -123,6 +123,9 @@ fn tell_once(failure: Failure, told: &mut Option<Failure>) {
     *told = Some(failure);
 }
 
+const READ_ONLY: &str = "this backup is from a server in read-only mode, so it may lack writes, or have some that may be taken back. \
+                         No older backup was deleted. Take another one when the ensemble has a leader";
+
 fn back_up(arguments: &Arguments, out: &mut dyn Write) -> Result<(), Failure> {
     let place = Place::open(&arguments.place)?;
     // Finds a wrong bucket or wrong credentials before a server takes a snapshot for nothing.
@@ -152,13 +155,17 @@ fn back_up(arguments: &Arguments, out: &mut dyn Write) -> Result<(), Failure> {
              {why}. To take backups without the log, add --no-log"
         );
     }
-    let Taken { name, znodes, .. } = taken.inspect_err(|_| {
+    let Taken { name, znodes, is_read_only, .. } = taken.inspect_err(|_| {
         // Somebody who wants the last minutes back needs no new backup.
         if is_whole && !arguments.no_log && place.list(FOLDER).is_ok_and(|pieces| !pieces.is_empty()) {
             eprintln!("grevy: the log was copied, so `grevy restore --at` can go back to any moment until now");
         }
     })?;
     let Pruned { deleted, warning } = match arguments.keep {
+        _ if is_read_only => Pruned {
+            deleted: Vec::new(),
+            warning: Some(READ_ONLY.to_owned()),
+        },
         Some(keep) => while_following(arguments, &[], || delete_old(&place, keep as usize, &name))?,
         None => Pruned::default(),
     };
@@ -256,6 +263,8 @@ struct Taken {
     znodes: usize,
     /// Whether it begins a history of its own.
     is_apart: bool,
+    /// Whether its server has no leader.
+    is_read_only: bool,
 }
 
 /// Takes a backup from the first server that hands one out. `is_continued`: the servers have just continued
@@ -300,7 +309,10 @@ fn take_from(server: &AdminServer, place: &Place, is_continued: bool) -> Result<
             // A backup at a higher zxid needs no history of its own: no earlier piece leads there.
             let copied = histories.copied_by(zxid).filter(|_| !is_continued);
             // A log that was not continued proves nothing: the server may be busy, or behind.
-            let is_apart = copied.is_some_and(|time| log::is_decided_after(server, zxid, time));
+            // An emptied ensemble has no transaction whose time would tell.
+            let is_emptied = zxid == Zxid::ZERO && !server.is_read_only;
+            let is_apart =
+                copied.is_some_and(|time| is_emptied || log::is_decided_after(server, zxid, time));
             if let Some(label) = histories.label(zxid, is_apart) {
                 label.write(place)?;
             }
@@ -312,6 +324,7 @@ fn take_from(server: &AdminServer, place: &Place, is_continued: bool) -> Result<
         name,
         znodes: content.znodes,
         is_apart,
+        is_read_only: server.is_read_only,
     })
 }
 

@@ -1,6 +1,7 @@
 //! `grevy config apply` and `set`.
 
 use super::diff::{Change, Difference, Scope, difference};
+use super::get::is_replaced;
 use crate::exit::{ADD_PARENTS, Exit, Failure};
 use crate::output;
 use crate::prompt;
@@ -11,6 +12,7 @@ use crate::znodes::steps::{Hints, Steps};
 use crate::znodes::store::plan_parents;
 use crate::znodes::write::{AclList, acl_list};
 use clap::Args;
+use grevy_client::Zxid;
 use grevy_client::blocking::Client;
 use grevy_proto::Acl;
 use serde_json::json;
@@ -94,20 +96,37 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
         return Ok(Exit::Done);
     }
     let baseline = difference.baseline.take();
+    let existing = difference.existing();
     let steps = plan(target, client, path, difference, acl)?;
     if arguments.dry_run {
         steps.try_out(client, HINTS)?;
         return Ok(Exit::Done);
     }
     let asks = !arguments.yes && io::stdin().is_terminal();
-    if asks && !prompt::confirm("Apply this?")? {
-        return Ok(Exit::Finding);
+    if asks {
+        if !prompt::confirm("Apply this?")? {
+            return Ok(Exit::Finding);
+        }
+        refuse_replaced(client, &existing)?;
     }
     steps.carry_out(client, HINTS, &mut || {})?;
     if let Some(Err(failure)) = baseline.map(|baseline| baseline.write(local)) {
         eprintln!("grevy: the changes were made, but {failure}");
     }
     Ok(Exit::Done)
+}
+
+/// Fails if one of these znodes was deleted and created again, which a check of versions may miss.
+fn refuse_replaced(client: &Client, znodes: &[(String, Zxid)]) -> Result<(), Failure> {
+    for (path, created) in znodes {
+        if is_replaced(client, path, *created)? {
+            let text = format!(
+                "{path} was replaced by another client, so nothing was changed; run the command again"
+            );
+            return Err(Failure::new(Exit::Conflict, text));
+        }
+    }
+    Ok(())
 }
 
 /// Describes why nothing was changed, although the command did not fail.

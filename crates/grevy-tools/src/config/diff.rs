@@ -8,6 +8,7 @@ use crate::output;
 use crate::znodes::connection::{Target, znode_path};
 use crate::znodes::store::missing_parents;
 use clap::Args;
+use grevy_client::Zxid;
 use grevy_client::blocking::Client;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -117,6 +118,18 @@ pub struct Difference {
 }
 
 impl Difference {
+    /// Returns the znodes that are changed or deleted, each with the transaction that created it.
+    pub(super) fn existing(&self) -> Vec<(String, Zxid)> {
+        let existing = self
+            .changes
+            .iter()
+            .filter_map(|(path, change)| match change {
+                Change::Create(_) => None,
+                Change::Set(there, _) | Change::Extra(there) => Some((path.clone(), there.created)),
+            });
+        existing.collect()
+    }
+
     /// Prints the changes.
     pub fn write(&self, is_json: bool, out: &mut dyn Write) -> io::Result<()> {
         let created = Change::Create(Vec::new());
@@ -135,14 +148,12 @@ pub fn difference(
     scope: Scope,
 ) -> Result<Difference, Failure> {
     let mut wanted = local::read(local, top, scope.all)?;
-    let mut there = match get::read(client, top) {
+    // A single file describes the top znode only, not its descendants.
+    let depth = (!local.is_dir()).then_some(0);
+    let mut there = match get::read_down_to(client, top, depth) {
         Err(failure) if failure.exit == Exit::NoNode => BTreeMap::new(),
         there => there?,
     };
-    // A single file describes the top znode only, not its descendants.
-    if !local.is_dir() {
-        there.retain(|found, _| found == top);
-    }
     there.retain(|found, _| wanted.covers(found));
     there.retain(|path, now| {
         if now.is_ephemeral && wanted.data.remove(path).is_some() {

@@ -1,5 +1,6 @@
 //! `grevy config edit`.
 
+use super::get::is_replaced;
 use crate::exit::{At, Exit, Failure};
 use crate::output;
 use crate::znodes::connection::{Target, znode_path};
@@ -37,16 +38,18 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
     let edited = fs::read(&file).map_err(|error| Failure::file(&file, "read", &error))?;
     let changed = edited != data;
     if changed {
+        let conflict = || {
+            let text = format!(
+                "{path} was changed by another client while you edited; your text is in {}",
+                file.display()
+            );
+            Failure::new(Exit::Conflict, text)
+        };
+        if is_replaced(client, path, stat.czxid).map_err(|failure| kept(failure, &file))? {
+            return Err(conflict());
+        }
         match client.set_data(path, &edited, Some(stat.version)).wait() {
-            Err(error) if error.is(ErrorCode::BadVersion) => {
-                return Err(Failure::new(
-                    Exit::Conflict,
-                    format!(
-                        "{path} was changed by another client while you edited; your text is in {}",
-                        file.display()
-                    ),
-                ));
-            }
+            Err(error) if error.is(ErrorCode::BadVersion) => return Err(conflict()),
             set => {
                 set.at(path).map_err(|failure| kept(failure, &file))?;
             }

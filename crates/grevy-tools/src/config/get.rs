@@ -3,7 +3,7 @@
 use super::baseline::{self, Baseline};
 use super::local::{self, Layout, OWN_DATA, backup, is_by_the_way, names_in};
 use super::single;
-use crate::exit::{Exit, Failure};
+use crate::exit::{At, Exit, Failure};
 use crate::input::is_dash;
 use crate::output;
 use crate::progress::Progress;
@@ -12,7 +12,7 @@ use crate::znodes::counters::next;
 use crate::znodes::walk::{Want, users_own, walk};
 use clap::Args;
 use grevy_client::blocking::Client;
-use grevy_proto::SessionId;
+use grevy_proto::{SessionId, Zxid};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -89,14 +89,32 @@ pub struct ServerZnode {
     pub next: u32,
     /// True if it belongs to a session.
     pub is_ephemeral: bool,
+    /// The transaction that created it.
+    pub created: Zxid,
+}
+
+/// Whether the znode at `path` is another one than that which was `created` then. Its version may be the same.
+pub(super) fn is_replaced(client: &Client, path: &str, created: Zxid) -> Result<bool, Failure> {
+    let stat = client.exists(path).wait().at(path)?;
+    Ok(stat.is_some_and(|stat| stat.czxid != created))
 }
 
 /// Reads `top` and all znodes below it, by path.
 pub fn read(client: &Client, top: &str) -> Result<BTreeMap<String, ServerZnode>, Failure> {
+    read_down_to(client, top, None)
+}
+
+/// Like [`read`], with at most `depth` levels below `top`.
+pub(super) fn read_down_to(
+    client: &Client,
+    top: &str,
+    depth: Option<usize>,
+) -> Result<BTreeMap<String, ServerZnode>, Failure> {
     let mut there = BTreeMap::new();
     let mut progress = Progress::new("read", None);
     let want = Want {
         data: true,
+        depth,
         ..Want::default()
     };
     walk(client, top, want, &users_own, &mut |found| {
@@ -106,6 +124,7 @@ pub fn read(client: &Client, top: &str) -> Result<BTreeMap<String, ServerZnode>,
             version: found.stat.version,
             next: next(&found.stat),
             is_ephemeral: found.stat.ephemeral_owner != SessionId::NONE,
+            created: found.stat.czxid,
         };
         there.insert(found.path, now);
         Ok(())

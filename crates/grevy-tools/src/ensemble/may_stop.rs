@@ -5,7 +5,7 @@ mod znode;
 
 use self::leave::{Action, Asker, Look};
 use self::znode::Znode;
-use super::members::ServerAddress;
+use super::members::{ServerAddress, name_all};
 use super::server::Server;
 use super::words::Words;
 use crate::exit::{At, Exit, Failure};
@@ -13,7 +13,7 @@ use crate::output;
 use crate::znodes::connection::Target;
 use clap::Args;
 use grevy_cli::membership::{client_addresses, secure_client_addresses, servers};
-use grevy_proto::membership::EnsembleMembers;
+use grevy_proto::membership::{EnsembleMembers, Member};
 use grevy_proto::{HostPort, ServerId};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -127,7 +127,17 @@ fn ask(arguments: &Arguments, server: ServerId) -> Result<Verdict, Failure> {
         let reason = "it is the only voter, so nobody would serve its clients";
         return Ok(Verdict::Never(reason.to_owned()));
     }
-    let members = addresses(target, &config, &membership)?;
+    let mut members = addresses(target, &config)?;
+    let read = |config: &str| addresses(target, config).unwrap_or_default();
+    if let Some(ServerAddress { id, address }) = name_all(target, &mut members, read) {
+        // This machine's own server would answer in its place.
+        return Ok(Verdict::No(format!(
+            "server {} has the address {address}, and no other server tells its name; run this command on that server's machine, \
+             with --server localhost:{}",
+            id.unwrap_or_default(),
+            address.port
+        )));
+    }
     let words = Words::new(&target.session, PATIENCE)?;
     let look = || compare(&membership, server, &members, &words);
     let answer = match arguments.look || !membership.is_voter(server) {
@@ -161,11 +171,7 @@ fn take_turn(
 
 /// Returns the address of each member for clients. Those that the configuration lacks are taken from
 /// the other lines, with the port of `--server`.
-fn addresses(
-    target: &Target,
-    config: &str,
-    membership: &EnsembleMembers,
-) -> Result<Vec<ServerAddress>, Failure> {
+fn addresses(target: &Target, config: &str) -> Result<Vec<ServerAddress>, Failure> {
     let server = &target.session.server;
     let port = server
         .split([',', '/'])
@@ -176,16 +182,16 @@ fn addresses(
         Some(_) => secure_client_addresses(config, port).into_iter().collect(),
         None => client_addresses(config).into_iter().collect(),
     };
-    let address = |(id, member): (&ServerId, &grevy_proto::membership::Member)| {
+    let address = |(id, member): (ServerId, Member)| {
         let guess = || {
             let host = member.addresses.first()?.host.clone();
             Some(HostPort { host, port })
         };
-        let address = found.get(id).cloned().or_else(guess)?;
+        let address = found.get(&id).cloned().or_else(guess)?;
         let id = Some(id.0);
         Some(ServerAddress { id, address })
     };
-    let members: Vec<ServerAddress> = membership.members.iter().filter_map(address).collect();
+    let members: Vec<ServerAddress> = servers(config).filter_map(address).collect();
     let places: BTreeSet<String> = members.iter().map(|m| m.address.to_string()).collect();
     match places.len() == members.len() {
         true => Ok(members),

@@ -5,6 +5,7 @@ use crate::znodes::connection::{SERVER, Target, no_server};
 use grevy_cli::address::ConnectString;
 use grevy_cli::membership::{self, client_addresses, secure_client_addresses};
 use grevy_client::Error;
+use grevy_proto::address::Reach;
 use grevy_proto::{HostPort, ServerId};
 use std::collections::HashSet;
 
@@ -80,7 +81,8 @@ fn search(target: &Target, listed_only: bool) -> Result<Found, Failure> {
         Err(failure) if failure.exit == Exit::NoServer => found.lacks_session = true,
         config => {
             let config = config?;
-            let configured = members(&config, port);
+            let mut configured = members(&config, port);
+            name_all(target, &mut configured, |config| members(config, port));
             if !configured.is_empty() {
                 found.servers = configured;
             }
@@ -88,6 +90,42 @@ fn search(target: &Target, listed_only: bool) -> Result<Found, Failure> {
         }
     }
     Ok(found)
+}
+
+/// Replaces hosts that lead only to the machine that uses them. A server's own line may have `0.0.0.0` or `localhost`, and
+/// the other servers then know its name. `read` finds the members in a configuration. Returns a member that is left with such a host.
+pub(super) fn name_all(
+    target: &Target,
+    members: &mut [ServerAddress],
+    read: impl Fn(&str) -> Vec<ServerAddress>,
+) -> Option<ServerAddress> {
+    let has_name = |address: &HostPort| Reach::of(&address.host) == Reach::Network;
+    let named = members
+        .iter()
+        .map(|it| &it.address)
+        .filter(|it| has_name(it));
+    let named: Vec<String> = named.map(HostPort::to_string).collect();
+    // Such a host is right if the configuration is from this machine.
+    let is_from_here = || {
+        let listed = ConnectString::parse(&target.session.server).ok();
+        let listed = listed.and_then(|it| it.listed().ok());
+        listed.is_some_and(|all| !all.iter().any(has_name))
+    };
+    if named.is_empty() || named.len() == members.len() || is_from_here() {
+        return None;
+    }
+    let other = target.session.connect_at_once_to(&named.join(",")).ok();
+    let config = other.and_then(|it| it.client.get_config().wait().ok());
+    let known = config.map_or_else(Vec::new, |(data, _)| read(&String::from_utf8_lossy(&data)));
+    for member in members.iter_mut().filter(|it| !has_name(&it.address)) {
+        if let Some(known) = known
+            .iter()
+            .find(|it| it.id == member.id && has_name(&it.address))
+        {
+            member.address = known.address.clone();
+        }
+    }
+    members.iter().find(|it| !has_name(&it.address)).cloned()
 }
 
 /// Returns the text of `/zookeeper/config`; an empty one if that cannot be read.

@@ -13,6 +13,8 @@ pub struct Replay {
     /// First transaction whose digest differs from the tree's. Reset when a later digest is right:
     /// a Java server's snapshot may contain parts of later transactions.
     differs_since: Option<Zxid>,
+    /// The digest of the last transaction.
+    last_digest: Option<i64>,
 }
 
 #[derive(Default)]
@@ -35,6 +37,13 @@ impl Replay {
     /// Returns the first transaction from which on the tree differs from the digests in the log.
     pub fn differs_since(&self) -> Option<Zxid> {
         self.differs_since
+    }
+
+    /// Like [`Self::differs_since`], but accepts the digests of a Java leader without a UTF-8 locale.
+    pub fn differs_in_all_charsets_since(&mut self) -> Option<Zxid> {
+        let (since, last) = (self.differs_since()?, self.last_digest);
+        let charset = last.and_then(|digest| self.tree()?.find_charset(digest));
+        charset.is_none().then_some(since)
     }
 }
 
@@ -75,10 +84,10 @@ impl Recover for Replay {
         };
         let entry = TxnEntry::from_bytes(entry).map_err(|error| Rejected(error.to_string()))?;
         tree.apply(&entry.header, &entry.txn, &mut |_| {});
-        if let Some(digest) = entry.digest
-            && digest.version == DIGEST_VERSION
-        {
-            self.differs_since = match digest.digest == tree.digest() {
+        let known = entry.digest.filter(|it| it.version == DIGEST_VERSION);
+        self.last_digest = known.map(|it| it.digest);
+        if let Some(digest) = self.last_digest {
+            self.differs_since = match digest == tree.digest() {
                 true => None,
                 false => self.differs_since.or(Some(zxid)),
             };

@@ -212,7 +212,7 @@ fn judge_start(
             what: format!("when a server starts: {note}"),
         });
     }
-    if let Some(zxid) = replay.differs_since() {
+    if let Some(zxid) = replay.differs_in_all_charsets_since() {
         let what = format!(
             "the data rebuilt from these files does not match the digests in the log from \
              transaction {zxid} on; compare with another server"

@@ -38,9 +38,6 @@ const ONE_LOOK: Duration = Duration::from_secs(2);
 /// Time to try to release the lock. After that, it ends with the session timeout.
 const GIVING_BACK: Duration = Duration::from_secs(2);
 
-/// Time for standard error to take a message while the lock may be held.
-const PRINTING: Duration = Duration::from_secs(1);
-
 const NO_SERVER: &str = "timed out: no server answers";
 const IS_TAKEN: &str = "timed out: another process holds it";
 
@@ -159,12 +156,11 @@ impl<O: Office> Holder<'_, O> {
                 Ok(held) => held,
                 Err(stop) => break stop.into(),
             };
-            let notice = self.terms.grace().max(LEAST_NOTICE);
             let tenure = tokio::select! {
                 biased;
                 signal = signals.next() => break Stop::Signal(signal).into(),
                 () = self.wait_is_over() => break Stop::TimedOut(NO_SERVER).into(),
-                tenure = held.tenure(notice) => tenure,
+                tenure = self.confirm(&held) => tenure,
             };
             match tenure {
                 Ok(Some(tenure)) => {
@@ -259,17 +255,14 @@ impl<O: Office> Holder<'_, O> {
         wait.map(|wait| self.start + wait)
     }
 
-    /// Runs the command while `held` is held.
-    async fn guard(
-        &self,
-        client: Option<&Client>,
-        held: &Hold,
-        mut tenure: Tenure<'_>,
-        signals: &mut Signals,
-        variables: &[(&str, String)],
-    ) -> Ran {
-        let wanted = self.terms.grace();
-        let grace = tenure.notice().min(wanted);
+    /// Has the servers confirm `held`, and warns if the session is too short for the grace. `None`: it is lost.
+    async fn confirm<'h>(&self, held: &'h Hold) -> Result<Option<Tenure<'h>>, Error> {
+        let (wanted, asked) = (self.terms.grace(), Instant::now());
+        let notice = wanted.max(LEAST_NOTICE);
+        let Some(tenure) = held.tenure(notice).await? else {
+            return Ok(None);
+        };
+        let grace = tenure.notice();
         if grace < wanted {
             say_briefly(format!(
                 "the session may expire after {} ms, so the command gets {} ms to end \
@@ -280,6 +273,23 @@ impl<O: Office> Holder<'_, O> {
             ))
             .await;
         }
+        // A slow answer or a slow reader of the warning may have left too little time for the next answer.
+        match asked + asked.elapsed() * 2 + grace < tenure.until() {
+            true => Ok(Some(tenure)),
+            false => held.tenure(notice).await,
+        }
+    }
+
+    /// Runs the command while `held` is held.
+    async fn guard(
+        &self,
+        client: Option<&Client>,
+        held: &Hold,
+        mut tenure: Tenure<'_>,
+        signals: &mut Signals,
+        variables: &[(&str, String)],
+    ) -> Ran {
+        let grace = tenure.notice().min(self.terms.grace());
         let words = &self.terms.command;
         let (program, arguments) = words
             .split_first()
@@ -391,15 +401,10 @@ async fn give_back(held: Hold, client: &Client) {
     }
 }
 
-/// Begins to print a message on another thread. The result waits a moment at most: a reader of stderr that hangs must not keep
-/// the command running, or the lock held.
+/// Begins to print a message. The result waits a moment at most for that.
 fn say_briefly(text: String) -> impl Future<Output = ()> {
-    let (printed, is_printed) = tokio::sync::oneshot::channel::<()>();
-    drop(std::thread::Builder::new().spawn(move || {
-        say(format_args!("{text}"));
-        drop(printed);
-    }));
-    async { drop(timeout(PRINTING, is_printed).await) }
+    let said = tokio::task::spawn_blocking(|| say(text));
+    async { drop(said.await) }
 }
 
 fn no_signals(error: &std::io::Error) -> Ran {

@@ -1,6 +1,6 @@
 //! Signals that this process handles instead of ending or stopping.
 
-use crate::events::is_ignored;
+use crate::events::{is_ignored, keep_exit_statuses};
 use rustix::process::Signal;
 use std::io;
 use std::task::Poll;
@@ -25,8 +25,7 @@ pub struct Signals(Vec<(Signal, unix::Signal)>);
 impl Signals {
     /// Starts to handle these signals. Must be called in a tokio runtime.
     pub fn new(signals: &[Signal]) -> io::Result<Self> {
-        // A parent may have left SIGCHLD ignored, and the system would drop the status of commands. The handler stays for good.
-        drop(unix::signal(SignalKind::child())?);
+        keep_exit_statuses()?;
         let handle = |signal: &Signal| {
             let stream = unix::signal(SignalKind::from_raw(signal.as_raw()))?;
             Ok((*signal, stream))

@@ -112,9 +112,7 @@ fn watch(
         return Ok(Some(signalled(number)));
     }
     let had_server = Arc::new(AtomicBool::new(!first));
-    let connection = target
-        .session
-        .start(tell_of_failures(Arc::clone(&had_server)))?;
+    let connection = target.start(tell_of_failures(Arc::clone(&had_server)))?;
     let client = &connection.client;
     if let Some(number) = connect(client, target, events, first)? {
         return Ok(Some(signalled(number)));
@@ -124,7 +122,10 @@ fn watch(
         true => AddWatchMode::PersistentRecursive,
         false => AddWatchMode::Persistent,
     };
-    let mut watch = match client.add_watch(path, mode).wait() {
+    let added = target
+        .catch_up(client)
+        .and_then(|()| client.add_watch(path, mode).wait());
+    let mut watch = match added {
         // The servers may be restarting one after another.
         Err(Error::ConnectionLoss { .. } | Error::SessionExpired { .. }) if !first => {
             return Ok(None);
@@ -271,7 +272,7 @@ fn tell(
         Ok(child) => child,
         Err(not_run) if arguments.goal.ends() => return Ok(Some(not_run.into())),
         Err(not_run) => {
-            output::say(format_args!("{}", not_run.message));
+            output::say(not_run.message);
             return Ok(None);
         }
     };
@@ -285,9 +286,7 @@ fn tell(
                 }
                 if ran.exit_code != 0 && !arguments.goal.ends() {
                     let (command, code) = (&arguments.command[0], ran.exit_code);
-                    output::say(format_args!(
-                        "{command} ended with {code} for {kind} {path}"
-                    ));
+                    output::say(format!("{command} ended with {code} for {kind} {path}"));
                 }
                 return Ok(arguments.goal.ends().then_some(ran));
             }

@@ -113,14 +113,31 @@ impl Target {
     }
 
     fn open(&self, wait: Wait) -> Result<Connection, Failure> {
-        let session = &self.session;
-        let connector = session.connector(&session.server, SERVER)?;
-        let connector = connector.can_be_read_only(self.read_only);
-        let connection = session.open(connector, SERVER, wait)?;
-        if self.sync {
-            connection.client.sync("/").wait().at("")?;
-        }
+        let connection = self.session.open(self.connector()?, SERVER, wait)?;
+        self.catch_up(&connection.client).at("")?;
         Ok(connection)
+    }
+
+    /// Starts a session without waiting for a server, or [catching up](Self::catch_up). `listener` hears of changes of its state.
+    pub fn start(
+        &self,
+        listener: impl Fn(&SessionEvent) + Send + Sync + 'static,
+    ) -> Result<Connection, Failure> {
+        self.session
+            .start_with(self.connector()?.listener(listener))
+    }
+
+    fn connector(&self) -> Result<Connector, Failure> {
+        let connector = self.session.connector(&self.session.server, SERVER)?;
+        Ok(connector.can_be_read_only(self.read_only))
+    }
+
+    /// Lets the client's server catch up with its leader, if `--sync` is given.
+    pub fn catch_up(&self, client: &Client) -> Result<(), Error> {
+        match self.sync {
+            true => client.sync("/").wait(),
+            false => Ok(()),
+        }
     }
 
     /// Returns the route to the servers of `--server`.
@@ -185,12 +202,33 @@ impl Session {
         &self,
         listener: impl Fn(&SessionEvent) + Send + Sync + 'static,
     ) -> Result<Connection, Failure> {
-        let connector = self.connector(&self.server, SERVER)?;
-        Connection::start(
-            connector
-                .request_timeout(self.patience())
-                .listener(listener),
-        )
+        self.start_with(self.connector(&self.server, SERVER)?.listener(listener))
+    }
+
+    fn start_with(&self, connector: Connector) -> Result<Connection, Failure> {
+        Connection::start(connector.request_timeout(self.patience()))
+    }
+
+    /// Like [`Self::connect_to`], but only if any server can be reached at once.
+    pub fn connect_at_once_to(&self, server: &str) -> Result<Connection, Failure> {
+        self.open(self.connector(server, SERVER)?, SERVER, Wait::ForOneRound)
+    }
+
+    /// Whether the servers of `--server` know a session that is opened at `other`. A copy of their files knows no new one.
+    pub fn is_ensemble_of(&self, other: &str, option: &str) -> Result<bool, Failure> {
+        let opened = self.connect_to(other, option)?;
+        let Some(ticket) = opened.client.ticket() else {
+            return Ok(false);
+        };
+        // Its client would take the session back.
+        opened.client.leave();
+        let resumed = self.start_with(self.connector(&self.server, SERVER)?.resume(ticket))?;
+        let client = &resumed.client;
+        match client.wait(client.connected_within(self.patience())) {
+            Ok(()) => Ok(true),
+            Err(Error::SessionExpired { .. }) => Ok(false),
+            Err(error) => Err(Failure::request(&error, "")),
+        }
     }
 
     /// Returns the settings of a session with `server`, which `option` has named.

@@ -115,7 +115,7 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
     Ok(Exit::Done)
 }
 
-/// Fails if the original would contain the copy, or would be deleted, on the same servers. Returns the
+/// Fails if the original would be or contain the copy, or would be deleted, on the same servers. Returns the
 /// original's path at the destination if the copy contains the original.
 fn refuse_overlap(
     arguments: &Arguments,
@@ -127,7 +127,7 @@ fn refuse_overlap(
     let roots = [&arguments.target.session.server, &arguments.to_server].map(|it| root_of(it));
     let (original, copy) = (moved(from, "/", &roots[0])?, moved(to, "/", &roots[1])?);
     let contains_copy = is_at_or_below(&original, &copy);
-    if original == copy || !contains_copy && !is_at_or_below(&copy, &original) {
+    if !contains_copy && !is_at_or_below(&copy, &original) {
         return Ok(None);
     }
     // Both sessions can see the deeper one of these paths.
@@ -140,7 +140,14 @@ fn refuse_overlap(
     if !seen.is_some_and(|(here, there)| is_same_znode(&here, &there)) {
         return Ok(None);
     }
-    let why = if contains_copy {
+    let why = if original == copy {
+        // Servers that began with a copy of the same files have the same znodes, too.
+        let session = &arguments.target.session;
+        if !session.is_ensemble_of(&arguments.to_server, "--to-server")? {
+            return Ok(None);
+        }
+        "would be copied onto itself, which can undo other clients' writes"
+    } else if contains_copy {
         "would be copied into itself"
     } else if arguments.delete {
         "would be deleted, because the copy contains it and --delete was given"

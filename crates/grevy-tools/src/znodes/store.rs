@@ -39,6 +39,8 @@ impl Existing {
     }
 }
 
+const KEEPS_ROOT: &str = "grevy: / keeps its own data and ACL; --existing overwrite replaces them";
+
 /// A znode to write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
@@ -178,6 +180,10 @@ fn write(
         plan.count(record.path.clone(), next(stat), record.next);
     }
     if existing == Existing::Keep {
+        // An interrupted import may have left the root open, because the root's own changes come last.
+        if is_root && (lacks_data(&record, &there) || lacks_acl(&record, &there)) {
+            eprintln!("{KEEPS_ROOT}");
+        }
         return Ok(false);
     }
     let mut has_data = overwrite(&record)?;
@@ -204,18 +210,28 @@ fn fill(record: &mut Record, there: &ExistingZnode) -> bool {
     let has_data = !is_empty(&record.data);
     let is_free = there.read.as_ref().is_some_and(|(data, _)| is_empty(data));
     let is_open = there.acl.as_deref() == Some(&[Acl::OPEN]);
-    let same_data = there
-        .read
-        .as_ref()
-        .is_some_and(|(data, _)| *data == record.data);
-    let same_acl = record.acl == there.acl || record.acl.is_none();
-    if (has_data && !is_free && !same_data) || (!is_open && !same_acl) {
-        eprintln!("grevy: / keeps its own data and ACL; --existing overwrite replaces them");
+    if (!is_free && lacks_data(record, there)) || (!is_open && lacks_acl(record, there)) {
+        eprintln!("{KEEPS_ROOT}");
     }
     if !is_open {
         record.acl = None;
     }
     has_data && is_free
+}
+
+/// Whether the record has data, and the existing znode has other ones.
+fn lacks_data(record: &Record, there: &ExistingZnode) -> bool {
+    let has_data = record.data.as_ref().is_some_and(|data| !data.is_empty());
+    has_data
+        && there
+            .read
+            .as_ref()
+            .is_none_or(|(data, _)| *data != record.data)
+}
+
+/// Whether the record has an access control list, and the existing znode has another one.
+fn lacks_acl(record: &Record, there: &ExistingZnode) -> bool {
+    record.acl.is_some() && record.acl != there.acl
 }
 
 /// Plans to create missing parents of a path, without data and open to everybody.

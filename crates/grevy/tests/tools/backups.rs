@@ -292,8 +292,8 @@ pub fn znodes_at(folder: &str, moment: &str) -> Result<[usize; 2], String> {
 fn histories_with_the_same_zxids_both_come_back_unmixed() {
     let (mut found, mut expected) = (Vec::new(), Vec::new());
     for lines in ["", "digest.enabled=false\n"] {
-        // The first new backup is before the old log, within it, at its end, or behind it.
-        for first in [1, 3, 4, 5] {
+        // The first new backup is empty, before the old log, within it, at its end, or behind it.
+        for first in [0, 1, 3, 4, 5] {
             let folder = directory("backups-twice").display().to_string();
             let mut old = Life::begin(&folder, "/old-", lines);
             old.back_up(2, &[]);
@@ -410,6 +410,63 @@ fn the_log_continues_a_backup_although_the_clock_of_the_place_is_behind() {
     set.expect("the time can be set");
     assert_eq!(life.back_up(2, &[]).1, "");
     assert_eq!(znodes_at(&folder, "0x6"), Ok([2, 0]));
+}
+
+#[test]
+fn the_log_begins_anew_behind_a_gap_although_an_older_backup_has_a_later_time() {
+    let folder = directory("backups-ahead").display().to_string();
+    let mut life = Life::begin(&folder, "/old-", "");
+    let (file, _) = life.back_up(1, &[]);
+    let file = fs::File::options().write(true).open(file);
+    let later = std::time::SystemTime::now() + std::time::Duration::from_secs(3600);
+    let set = file.and_then(|file| file.set_modified(later));
+    set.expect("the time can be set");
+    life.back_up(1, &["--no-log"]);
+    // The server has only its snapshots then.
+    life.server.kill();
+    for entry in fs::read_dir(life.server.data().join("version-2")).expect("its files") {
+        let path = entry.expect("a file").path();
+        if path.to_string_lossy().contains("/log.") {
+            fs::remove_file(path).expect("it is there");
+        }
+    }
+    life.server.restart();
+    life.back_up(1, &[]);
+    assert_eq!(life.back_up(2, &[]).1, "");
+    assert_eq!(znodes_at(&folder, "0xc"), Ok([4, 0]));
+}
+
+#[test]
+fn a_link_in_the_place_of_a_piece_keeps_the_log_behind_it() {
+    let folder = directory("backups-link").display().to_string();
+    let mut life = Life::begin(&folder, "/old-", "");
+    life.back_up(1, &[]);
+    life.log(1);
+    let end = life.log(1);
+    let pieces = fs::read_dir(format!("{folder}/log")).expect("the log");
+    let mut pieces = pieces.map(|entry| entry.expect("a file").path());
+    let middle = pieces.find(|path| path.to_string_lossy().contains("/3-6-"));
+    let (middle, moved) = (middle.expect("a piece"), format!("{folder}/moved"));
+    fs::rename(&middle, &moved).expect("it can be moved");
+    std::os::unix::fs::symlink(moved, middle).expect("a link");
+    life.back_up(1, &["--keep=9"]);
+    assert_eq!(znodes_at(&folder, &end), Ok([3, 0]));
+}
+
+#[test]
+fn a_backup_of_a_read_only_server_deletes_no_other_one_and_begins_no_history() {
+    let folder = directory("backups-read-only").display().to_string();
+    let (old, _) = Life::begin(&folder, "/old-", "").back_up(1, &[]);
+    let port = crate::ensemble::free_ports()[0];
+    let lines = format!(
+        "admin.enableServer=true\nadmin.serverAddress=127.0.0.1\nadmin.serverPort={port}\n"
+    );
+    let server = crate::ensemble::start_read_only("backup-read-only", &lines);
+    let admin = format!("--admin=127.0.0.1:{port}");
+    let (code, _, told) = server.run(&["backup", &folder, &admin, "--keep=1"]);
+    assert!(code == 0 && told.contains("may be taken back"), "{told}");
+    let exists = |path: &str| std::path::Path::new(path).exists();
+    assert!(exists(&old) && !exists(&format!("{folder}/histories")));
 }
 
 #[test]

@@ -407,3 +407,29 @@ fn edits_of_a_single_file_are_kept() {
     assert_eq!(fs::read(&file).unwrap(), b"2");
     assert_eq!(server.ok(&["config", "get", "/a", "/dev/stdout"]), "2");
 }
+
+#[test]
+fn a_znode_that_is_replaced_during_the_edit_is_left_alone() {
+    let server = TestServer::new("config-replaced");
+    server.ok(&["create", "/x", "one"]);
+    let grevy = env!("CARGO_BIN_EXE_grevy");
+    let editor = format!("{grevy} rm /x; {grevy} create /x two; echo three >");
+    let mut command = server.command(&["config", "edit", "/x"]);
+    command.env_remove("VISUAL").env("EDITOR", editor);
+    command.env("GREVY_SERVER", &server.address);
+    command.env("TMPDIR", &server.directory);
+    let (code, _, err) = finish(command);
+    assert!(code == 4 && err.contains("your text is in"), "{err}");
+    assert_eq!(server.ok(&["get", "/x"]), "two");
+}
+
+#[test]
+fn a_single_znode_is_set_without_reading_its_children() {
+    let server = TestServer::new("config-single");
+    server.ok(&["create", "/app"]);
+    server.ok(&["create", "/app/secret", "--acl", "world:anyone:a"]);
+    let file = server.directory.join("file");
+    fs::write(&file, "one").unwrap();
+    server.ok(&["config", "set", "/app", file.to_str().unwrap()]);
+    assert_eq!(server.ok(&["get", "/app"]), "one");
+}

@@ -43,6 +43,37 @@ fn mirror_deletes_nothing_if_an_ephemeral_znode_keeps_its_parent() {
     assert_eq!(server.ok(&["ls", "/to/old"]).lines().count(), 31);
 }
 
+#[test]
+fn a_mirror_onto_itself_is_refused_but_one_onto_a_copied_server_is_not() {
+    let server = TestServer::new("mirror-itself");
+    server.ok(&["create", "/a", "old"]);
+    let (code, _, err) = server.run(&["mirror", "/a", "--to-server", &server.address]);
+    assert!(code == 2 && err.contains("the same ensemble"), "{err}");
+    let (files, copy) = (server.stop(), crate::test_server::directory("mirror-clone"));
+    let mut copying = std::process::Command::new("cp");
+    let copied = copying
+        .arg("-r")
+        .arg(files.join("data"))
+        .arg(&copy)
+        .status();
+    assert!(copied.expect("cp can be run").success());
+    std::fs::remove_file(copy.join("data/client.port")).ok();
+    let [server, clone] = [files, copy].map(|files| TestServer::start(files, ""));
+    server.ok(&["set", "/a", "new"]);
+    server.ok(&["mirror", "/a", "--to-server", &clone.address]);
+    assert_eq!(clone.ok(&["get", "/a"]), "new");
+}
+
+#[test]
+fn an_import_that_keeps_the_root_says_so() {
+    let server = TestServer::new("import-keeps-root");
+    let root = |acl: &str| format!("{{\"path\":\"/\",\"acl\":[\"{acl}:cdrwa\"]}}\n");
+    let (code, _, err) = import(&server, &["--existing", "keep"], &root(BOB));
+    assert!(code == 0 && err.contains("/ keeps its own"), "{err}");
+    let (code, _, err) = import(&server, &["--existing", "keep"], &root("world:anyone"));
+    assert!(code == 0 && !err.contains("/ keeps its own"), "{err}");
+}
+
 /// Creates eight elements in the queue `/q`, and deletes the first six.
 fn queue(server: &TestServer) {
     server.ok(&["create", "/q"]);

@@ -165,15 +165,57 @@ fn status_says_that_a_server_answers_but_opens_no_session() {
     assert!(told.contains("no session could be opened"), "{told}");
 }
 
-#[test]
-fn status_reports_a_read_only_server_as_a_finding() {
+/// Starts one of two members in read-only mode, with further `lines` in its configuration.
+pub fn start_read_only(name: &str, lines: &str) -> TestServer {
     let ([quorum, election], [absent, absent_election]) = (free_ports(), free_ports());
     let lines = format!(
         "readonlymode.enabled=true\ninitLimit=10\nsyncLimit=5\nserver.1=127.0.0.1:{quorum}:{election}\n\
-         server.2=127.0.0.1:{absent}:{absent_election}\n"
+         server.2=127.0.0.1:{absent}:{absent_election}\n{lines}"
     );
-    let server = TestServer::start(member_directory("status-read-only"), &lines);
+    let server = TestServer::start(member_directory(name), &lines);
     crate::lost::wait_until_says(&server, "read-only");
+    server
+}
+
+#[test]
+fn watch_accepts_a_read_only_server_if_it_is_asked_to() {
+    let server = start_read_only("watch-read-only", "");
+    let told = server.ok(&["watch", "/", "--once", "--read-only"]);
+    assert_eq!(told, "created /\n");
+}
+
+#[test]
+fn a_server_that_listens_at_every_address_is_asked_by_the_name_that_the_others_have() {
+    // A short form of 127.0.0.1, which counts as a name.
+    const NAME: &str = "127.1";
+    let ports = [(); 2].map(|()| (free_ports(), free_ports()[0]));
+    let servers = [0, 1].map(|own| {
+        let line = |at: usize| {
+            let (([quorum, election], clients), id) = (ports[at], at + 1);
+            let host = if at == own { "0.0.0.0" } else { NAME };
+            format!("server.{id}={host}:{quorum}:{election};{clients}\n")
+        };
+        let directory = member_directory(&format!("every-address-{own}"));
+        fs::write(directory.join("data/myid"), format!("{}", own + 1)).expect("a file");
+        let (first, second, port) = (line(0), line(1), ports[own].1);
+        let clients = format!("clientPort={port}\nclientPortAddress=0.0.0.0\n");
+        let lines = format!("initLimit=10\nsyncLimit=5\n{clients}{first}{second}");
+        TestServer::start(directory, &lines)
+    });
+    for server in &servers {
+        crate::lost::wait_until_says(server, "0x");
+    }
+    let first = format!("{NAME}:{}", ports[0].1);
+    let shown = servers[0].ok(&["status", "--server", &first]);
+    assert!(
+        shown.contains(&first) && !shown.contains("0.0.0.0"),
+        "{shown}"
+    );
+}
+
+#[test]
+fn status_reports_a_read_only_server_as_a_finding() {
+    let server = start_read_only("status-read-only", "");
     server.ok(&["status", "--listed"]);
     let (code, out, _) = status_soon(&server, &[]);
     assert!(code == 1 && out.contains("read-only"), "{code}: {out}");

@@ -273,6 +273,50 @@ fn backup_of_another_ensemble_is_refused_at_a_time_without_later_transactions() 
 }
 
 #[test]
+fn a_backup_with_a_write_that_was_taken_back_is_named() {
+    let [mut ours, mut theirs] = [World::new(), World::new()];
+    let common = [Event::Create(1), Event::Backup, Event::Copy(true)];
+    let taken_back = [Event::Set(1), Event::Backup];
+    let next_leader = [Event::Epoch, Event::Create(2), Event::Copy(true)];
+    (common.iter().chain(&taken_back)).for_each(|event| theirs.happen(event));
+    (common.iter().chain(&next_leader)).for_each(|event| ours.happen(event));
+    let path = |world: &World| world.directory.path().join("snapshot.2");
+    fs::copy(path(&theirs), path(&ours)).expect("it is there");
+    ours.backups.push(Zxid(2));
+    let why = ours.rebuild(Moment::After(ours.zxid)).expect("a way");
+    let why = why.expect_err("it is refused");
+    assert!(why.message.contains("snapshot.2 has a write"), "{why}");
+}
+
+#[test]
+fn digests_of_a_leader_without_utf_8_are_accepted() {
+    let mut world = World::new();
+    let create = |path: &'static str| {
+        Txn::Create(CreateTxn {
+            path: path.into(),
+            data: None,
+            acl: vec![Acl::OPEN],
+            kind: CreateKind::Plain { ephemeral: false },
+            parent_cversion: -1,
+        })
+    };
+    // In ASCII, Java writes a question mark for any other character.
+    let mut leader = World::new();
+    for (world, path) in [(&mut world, "/\u{f6}"), (&mut leader, "/?")] {
+        world.happen(&Event::Create(1));
+        world.happen(&Event::Backup);
+        world.write(create(path));
+    }
+    let (_, last) = world.log.last_mut().expect("a record");
+    let mut entry = TxnEntry::from_bytes(last).expect("it is whole");
+    entry.digest.as_mut().expect("it has one").digest = leader.tree().digest();
+    *last = entry.to_bytes();
+    world.happen(&Event::Copy(true));
+    let rebuilt = world.rebuild(Moment::After(world.zxid));
+    assert_eq!(rebuilt, Some(Ok(state(world.tree()))));
+}
+
+#[test]
 fn damaged_log_is_refused() {
     let mut world = World::new();
     let events = [
