@@ -73,10 +73,8 @@ pub struct Options {
     pub speaks_keeper: bool,
     /// Longest time for each step of a draft, in µs; 0 for no drafts.
     pub draft_time: u64,
-    /// Whether a node gets all packets of one read in one call, as in the server. Otherwise each packet is a read of its own.
-    pub batches_packets: bool,
-    /// Whether other calls of a node may overtake the timer's after that has read the clock, as in the server.
-    pub overtakes_timers: bool,
+    /// Whether the shell's threads race as in a server under load. Packets come in batches, timers are overtaken, and handshakes reach a node without a leader.
+    pub is_loaded: bool,
     /// Mean number of bursts after which a client moves, closes its session, or is replaced; 0 for patient clients.
     pub restless: u64,
     /// The planted bug that the checkers must find.
@@ -161,7 +159,6 @@ impl Options {
         let alone = Self::alone(seed);
         let tick = *r.pick(&[100, 200, 500]);
         let quiet = alone.faults == Faults::NONE;
-        let is_loaded = seed >= FIRST_LOADED && !Random::new(seed ^ 0xba7c4).one_in(4);
         Self {
             ensemble: Some(Ensemble::draw(r)),
             tick: Duration::from_millis(tick),
@@ -173,8 +170,7 @@ impl Options {
             // not this zxid.
             first_zxid: *r.pick(&[0, 0, (7 << 32) + 5]),
             fault_every: *r.pick(&[500, 1_000, 3_000, 10_000]),
-            batches_packets: is_loaded,
-            overtakes_timers: is_loaded,
+            is_loaded: seed >= FIRST_LOADED && !Random::new(seed ^ 0xba7c4).one_in(4),
             faults: Faults {
                 partition: !quiet && r.percent(70),
                 pause: !quiet && r.percent(40),
@@ -260,8 +256,7 @@ impl Options {
             tells_missed_events: Random::new(seed ^ 0x3155ed).one_in(3),
             speaks_keeper: false,
             draft_time: 0,
-            batches_packets: false,
-            overtakes_timers: false,
+            is_loaded: false,
             restless: 0,
             bug: None,
             print: false,

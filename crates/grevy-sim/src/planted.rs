@@ -108,6 +108,8 @@ pub enum Bug {
     ShowsHalves,
     /// Takes a link for silent while a packet arrives slowly.
     AwaitsWholePackets,
+    /// Gives up the wait for a learner's report, although that learner keeps acknowledging.
+    OverlooksBusyLearners,
     /// Accepts writes of local sessions from a route that their server has left.
     ForgetsRoutes,
     /// Takes an old sign of life for a new one, when a learner reports it late.
@@ -184,6 +186,7 @@ impl Bug {
         Self::ForgetsLimits,
         Self::ShowsHalves,
         Self::AwaitsWholePackets,
+        Self::OverlooksBusyLearners,
         Self::ForgetsRoutes,
         Self::ForgetsAges,
         Self::ForgetsDeparture,

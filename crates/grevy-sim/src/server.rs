@@ -98,6 +98,8 @@ pub struct Server {
     unwritten: Option<i64>,
     /// Whether this server takes its learners for Java servers.
     pub(crate) has_java_learners: bool,
+    /// A learner whose reports of sessions fall behind its other packets, and the time until which they do.
+    pub(crate) late_reporter: Option<(usize, Time)>,
     /// Number of snapshots received.
     received: u32,
     /// Whether the disk had a fault that may still make a process fail.
@@ -255,6 +257,7 @@ impl Server {
             members: membership.map(Memberships::new),
             unwritten: None,
             has_java_learners: false,
+            late_reporter: None,
             received: 0,
             crash_at: None,
             run: None,
@@ -433,7 +436,7 @@ impl Server {
         if run.timer != Some(at) {
             return;
         }
-        if ctx.options.overtakes_timers && self.random.one_in(4) {
+        if ctx.options.is_loaded && self.random.one_in(4) {
             ctx.counts.did("timers that waited for the node");
             let wait = 1 + self.random.below(LOCK_WAIT);
             return self.schedule(ctx, wait, Task::Timeout(now));
@@ -690,7 +693,7 @@ impl Shell for Call<'_> {
             // The audit log is off here.
             Output::Audited(_) => {}
             // A server that runs alone closes them when it ends.
-            Output::DropClients => server.drop_clients(),
+            Output::DropClients => server.drop_clients(ctx),
             other if ctx.options.ensemble.is_none() => ctx.history.violate(
                 "P22",
                 format!("unexpected output of a server that runs alone: {other:?}"),

@@ -302,6 +302,7 @@ fn every_bug_of_an_ensemble_is_found() {
         &Bug::TrustsItself,
         &Bug::ForgetsLimits,
         &Bug::AwaitsWholePackets,
+        &Bug::OverlooksBusyLearners,
         &Bug::ForgetsRoutes,
         &Bug::ForgetsAges,
         &Bug::ForgetsDeparture,

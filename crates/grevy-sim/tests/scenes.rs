@@ -390,6 +390,11 @@ fn a_slow_learner_ends_no_session_of_a_live_client() {
 }
 
 #[test]
+fn a_busy_learner_ends_no_session_of_a_live_client() {
+    check_deaf_servers(Deafness::BusyLearner, Bug::OverlooksBusyLearners, "P17");
+}
+
+#[test]
 fn hanging_disks_end_no_session_of_a_client_that_waits_to_resume() {
     check_deaf_servers(Deafness::HangingDisks, Bug::ForgetsHandshakes, "P17");
 }

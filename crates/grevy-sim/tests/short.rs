@@ -93,8 +93,7 @@ fn drafted_writes_and_answers_hold() {
 #[test]
 fn ensembles_hold_with_batches_of_packets_and_overtaken_timers() {
     let draw = |seed| Options {
-        batches_packets: true,
-        overtakes_timers: true,
+        is_loaded: true,
         ..Options::ensemble(seed)
     };
     let done = ["batches of packets", "timers that waited for the node"];

@@ -46,6 +46,7 @@ const ALL: &[Entry] = &[
     ("change_interrupted", change_interrupted),
     ("changing_masters", |seed| changing_masters(seed, any(&Sessions::ALL, seed), None)),
     ("counter_runs_out", counter_runs_out),
+    ("deaf_servers/busy_learner", |seed| deaf_servers(seed, Deafness::BusyLearner, None)),
     ("deaf_servers/frozen_leader", |seed| deaf_servers(seed, Deafness::FrozenLeader, None)),
     ("deaf_servers/hanging_disks", |seed| deaf_servers(seed, Deafness::HangingDisks, None)),
     ("deaf_servers/narrow_links", |seed| deaf_servers(seed, Deafness::NarrowLinks, None)),

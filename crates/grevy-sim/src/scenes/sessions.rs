@@ -27,6 +27,8 @@ pub enum Deafness {
     HangingDisks,
     /// All clients lose their connections, and come back to a server whose workers get no processor.
     UnreadHandshakes,
+    /// A follower acknowledges a stream of writes, but its reports take longer than twice the timeout. The leader's timer waits for the node.
+    BusyLearner,
 }
 
 /// Session timeout in ticks, 2 s in all. Clients leave a silent connection after two thirds of
@@ -41,6 +43,7 @@ const HANGING: Duration = Duration::from_millis(2800);
 pub fn deaf_servers(seed: u64, deafness: Deafness, bug: Option<Bug>) -> Outcome {
     let mut options = options(seed, bug);
     options.timeout_ticks = TIMEOUT_TICKS;
+    options.is_loaded |= deafness == Deafness::BusyLearner;
     if let Some(ensemble) = &mut options.ensemble {
         // A leader that hears no quorum ends no session anyway, so some runs have only one voter.
         (ensemble.voters, ensemble.observers) = match (deafness, seed % 2) {
@@ -51,7 +54,7 @@ pub fn deaf_servers(seed: u64, deafness: Deafness, bug: Option<Bug>) -> Outcome 
         };
         ensemble.masters = deafness == Deafness::UnreadHandshakes && seed.is_multiple_of(3);
         ensemble.sync_ticks = match deafness {
-            Deafness::NarrowLinks => 40,
+            Deafness::NarrowLinks | Deafness::BusyLearner => 40,
             _ => 20,
         };
     }
@@ -78,11 +81,10 @@ pub fn deaf_servers(seed: u64, deafness: Deafness, bug: Option<Bug>) -> Outcome 
                 }
             }
             Deafness::SlowLearner => {
-                let followers = world.servers.iter_mut().filter(|s| s.index != leader);
-                if let Some(busiest) = followers.max_by_key(|server| server.sizes().1) {
-                    busiest.starved = Some((Threads::Peers, until));
-                }
+                let busiest = busiest_follower(world, leader);
+                world.servers[busiest].starved = Some((Threads::Peers, until));
             }
+            Deafness::BusyLearner => write_beside_late_reports(world, leader),
             Deafness::HangingDisks => resume_behind_hanging_disks(world, leader),
             Deafness::UnreadHandshakes => resume_at_starved_server(world, seed as usize % 4),
             Deafness::NarrowLinks => {
@@ -110,6 +112,24 @@ pub fn deaf_servers(seed: u64, deafness: Deafness, bug: Option<Bug>) -> Outcome 
         punctual::ends_on_time(&mut world.ctx, dead.unwrap_or_default(), 2 * DEAF);
         world.end();
     })
+}
+
+/// Returns the follower with the most clients.
+fn busiest_follower(world: &World, leader: usize) -> usize {
+    let followers = world.servers.iter().filter(|s| s.index != leader);
+    let busiest = followers.max_by_key(|server| server.sizes().1);
+    busiest.map_or(leader, |server| server.index)
+}
+
+/// Holds up a follower's reports, while the second client keeps writing.
+fn write_beside_late_reports(world: &mut World, leader: usize) {
+    let until = world.ctx.schedule.now() + 2 * DEAF;
+    world.servers[leader].late_reporter = Some((busiest_follower(world, leader), until));
+    while world.ctx.schedule.now() < until {
+        let path = "/missing".to_owned();
+        world.clients[1].order(&mut world.ctx, Operation::Delete { path, version: -1 });
+        world.run_for(Duration::from_millis(10));
+    }
 }
 
 /// Stops the followers' disks behind a write of the second client. All later clients then move to a follower.

@@ -135,7 +135,14 @@ impl Server {
             return;
         };
         let is_open = matches!(run.service, Service::Open | Service::ReadOnly);
-        if !is_open && !socket.draining {
+        let is_new = || {
+            run.connections
+                .borrow()
+                .get(&client)
+                .is_some_and(|it| it.last_session().is_none())
+        };
+        let greets = ctx.options.is_loaded && run.service == Service::Paused && is_new();
+        if !is_open && !greets && !socket.draining {
             return;
         }
         if !socket.unhandled.is_empty() && !socket.draining {
@@ -474,10 +481,14 @@ impl Server {
     }
 
     /// Closes all clients' connections after their output is sent.
-    pub(super) fn drop_clients(&mut self) {
-        let Some(run) = &self.run else { return };
-        for connection in run.connections.borrow_mut().values_mut() {
+    pub(super) fn drop_clients(&mut self, ctx: &Context) {
+        let Some(run) = &mut self.run else { return };
+        for (client, connection) in run.connections.borrow_mut().iter_mut() {
             connection.close(CloseReason::NotServing);
+            if ctx.options.is_loaded {
+                run.node
+                    .client_closed(*client, connection.last_session(), connection.heard());
+            }
         }
     }
 

@@ -7,7 +7,7 @@ use crate::history::Reported;
 use crate::net::{End, LinkId, Received};
 use crate::planted::Bug;
 use crate::world::{Context, Event, Route};
-use grevy_node::Time;
+use grevy_node::{Now, Time};
 use grevy_proto::quorum::{AGE, Packet, SNAPSHOT_SIGNATURE};
 use grevy_proto::{Encode, OpCode, ServerId, SessionId, Zxid};
 use std::time::Duration;
@@ -26,6 +26,8 @@ pub struct QuorumLink {
     /// Index of the other server.
     pub(super) other: usize,
     unread: Vec<u8>,
+    /// Reports of sessions that are read only later.
+    late_reports: Vec<u8>,
     unsent: Vec<u8>,
     /// A snapshot that is sent next but is still being written, and the packets behind it.
     awaited: Option<(Zxid, Vec<u8>)>,
@@ -51,6 +53,7 @@ impl QuorumLink {
             end,
             other,
             unread: Vec::new(),
+            late_reports: Vec::new(),
             unsent: Vec::new(),
             awaited: None,
             timeout: None,
@@ -378,9 +381,17 @@ impl Server {
                 if end.end == End::Client {
                     run.heard_leader = now;
                 }
+                if self
+                    .late_reporter
+                    .take_if(|(_, until)| at >= *until && !end.late_reports.is_empty())
+                    .is_some()
+                {
+                    end.unread
+                        .splice(..0, std::mem::take(&mut end.late_reports));
+                }
                 end.unread.extend_from_slice(&bytes);
                 let mut pause = 1;
-                if ctx.options.batches_packets {
+                if ctx.options.is_loaded {
                     pause = *self.random.pick(&BETWEEN_READS);
                     end.busy_until = Time(at.0 + pause);
                 }
@@ -437,7 +448,11 @@ impl Server {
                 return true;
             }
             Ok(None) => {
-                if !end.unread.is_empty() && ctx.options.bug != Some(Bug::AwaitsWholePackets) {
+                let overlooks = matches!(
+                    ctx.options.bug,
+                    Some(Bug::AwaitsWholePackets | Bug::OverlooksBusyLearners)
+                );
+                if !end.unread.is_empty() && !overlooks {
                     self.with_node(ctx, |node, _, connections| {
                         node.link_flows(now, connections, name_of(link))
                     });
@@ -453,8 +468,16 @@ impl Server {
                 return false;
             }
         };
-        end.unread.drain(..used);
         let other = end.other;
+        let bytes = end.unread.drain(..used);
+        let is_late = self
+            .late_reporter
+            .is_some_and(|(learner, _)| learner == other);
+        if is_late && matches!(packet, Packet::Ping { heard: Some(_), .. }) {
+            end.late_reports.extend(bytes);
+            return true;
+        }
+        drop(bytes);
         ctx.counts.did("packets");
         if let Packet::LeaderInfo { confirms, .. } = &mut packet {
             *confirms &= !ctx.history.asks_nobody;
@@ -513,7 +536,7 @@ impl Server {
             incarnation,
         });
         ctx.history.reported.extend(reported);
-        let ends_batch = !ctx.options.batches_packets || matches!(packet, Packet::Snap(_));
+        let ends_batch = !ctx.options.is_loaded || matches!(packet, Packet::Snap(_));
         batch.push(packet);
         if ends_batch {
             self.hand_over(ctx, link, batch);
@@ -567,6 +590,20 @@ impl Server {
                     } = run;
                     node.link_packet(now, tree, &*connections, other, ack);
                 }
+            }
+            (Some(Bug::OverlooksBusyLearners), Packet::Ack(_)) if self.late_reporter.is_some() => {
+                // An acknowledgement of long ago is no sign of life.
+                let (long_ago, ack) = (
+                    Now {
+                        time: Time(0),
+                        ..now
+                    },
+                    packet.clone(),
+                );
+                self.with_node(ctx, |node, tree, connections| {
+                    node.link_packet(long_ago, tree, connections, name_of(link), ack);
+                });
+                return true;
             }
             (Some(Bug::RelaysEarly), Packet::Proposal { zxid, entry }) => {
                 let serves = |end: &QuorumLink| end.end == End::Server;
