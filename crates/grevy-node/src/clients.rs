@@ -21,7 +21,7 @@ pub trait Clients {
         self.with(client, |c| c.heard())
     }
 
-    /// The time at which the client's last frame was handled; `None` if the connection has ended. A learner
+    /// The time at which the client's last frame was handled; `None` once the node was told of the connection's end. A learner
     /// asks this of all its connections for each report, so the answer must be quick.
     fn last_frame(&self, client: ClientId) -> Option<Time> {
         self.with(client, |c| c.heard())

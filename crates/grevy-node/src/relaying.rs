@@ -16,6 +16,7 @@ use alloc::collections::btree_map::Entry;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
 use alloc::vec::Vec;
+use core::time::Duration;
 use grevy_proto::quorum::{ECHO, Forwarded, Packet};
 use grevy_proto::{Decode as _, OpCode, ServerId, SessionId};
 use grevy_zab::LinkId;
@@ -277,6 +278,7 @@ impl Node {
 
     /// Notes sessions that an observer heard; the next ping reports them to the leader.
     pub(crate) fn relay_heard(&mut self, now: Now, link: LinkId, heard: &[(SessionId, i32)]) {
+        let tick = self.config.tick;
         let reported = self.revalidations.reports.entry(link).or_default();
         reported.at = now.time;
         // Most answers to the pings for syncs name nobody.
@@ -291,7 +293,8 @@ impl Node {
                 reported.heard.insert(*session, (*timeout, now.time));
             }
         }
-        let is_live = |(timeout, at): &mut (i32, Time)| now.time - *at < millis(*timeout);
+        let is_live =
+            |(timeout, at): &mut (i32, Time)| now.time - *at < vouched_for(*timeout, tick);
         reported.heard.retain(|_, heard| is_live(heard));
     }
 
@@ -318,13 +321,18 @@ impl Node {
             // A short timeout may run out before the first call that finds the observer late.
             let judged = if searched <= due { due } else { now.time };
             for (session, (timeout, at)) in &reported.heard {
-                if judged - *at < millis(*timeout) {
+                if judged - *at < vouched_for(*timeout, self.config.tick) {
                     all.push(Sign::new(*session, millis(*timeout), now.time));
                 }
             }
         }
         all
     }
+}
+
+/// Returns how long a follower repeats a session of a late observer. One that is cut off holds its clients for up to two ticks.
+fn vouched_for(timeout_ms: i32, tick: Duration) -> Duration {
+    millis(timeout_ms).max(tick * 2)
 }
 
 #[cfg(test)]

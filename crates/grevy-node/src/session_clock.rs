@@ -128,7 +128,7 @@ impl Session {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Unnamed {
     pub since: Time,
-    /// The length of the wait. No session waits for more than twice its timeout.
+    /// The length of the wait. No session waits for more than twice its timeout, or three ticks.
     pub longest: Duration,
 }
 

@@ -65,6 +65,29 @@ fn a_session_shorter_than_a_tick_outlasts_its_connection_to_a_learner_that_is_cu
 }
 
 #[test]
+fn a_session_shorter_than_a_tick_outlasts_a_cut_between_an_observer_and_its_follower() {
+    let timeout = TICK / 2;
+    for offset in (0..10).map(|number| TICK * number / 10) {
+        let (mut cluster, [leader, ..]) = started(|it| {
+            (it.sync_limit, it.limits.observer_masters) = (60, true);
+            it.configure(|config| config.min_session_timeout = timeout);
+        });
+        cluster.run_for(offset);
+        let millis = timeout.as_millis() as i32;
+        let client = cluster.ask_with_timeout(OBSERVER, SessionId::NONE, false, millis);
+        cluster.finish_all();
+        let session = cluster.session(OBSERVER, client).unwrap();
+        assert!(lasts(&mut cluster, OBSERVER, client, 2));
+        let master = *cluster.linked(OBSERVER).first().unwrap();
+        cluster
+            .held_up
+            .extend([(OBSERVER, master), (master, OBSERVER)]);
+        assert!(lasts(&mut cluster, OBSERVER, client, 6), "{offset:?}");
+        assert!(cluster.knows_session(leader, session), "{offset:?}");
+    }
+}
+
+#[test]
 fn clients_stay_while_the_leader_is_silent_for_all() {
     for (is_observer, has_died) in [(false, false), (false, true), (true, false)] {
         let (mut cluster, [leader, follower, other]) = started(|it| it.sync_limit = 60);

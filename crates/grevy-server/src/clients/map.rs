@@ -120,6 +120,11 @@ impl ClientMap {
         }
     }
 
+    /// Returns when a client was last heard whose connection has ended, as long as the node does not know of that end.
+    fn heard_before_end(&self, id: ClientId) -> Option<Time> {
+        self.ended.lock().get(&id).copied()
+    }
+
     /// Forgets a connection that has ended, because the node knows of that.
     pub fn forget(&self, id: ClientId) {
         self.ended.lock().remove(&id);
@@ -447,11 +452,12 @@ impl Clients for ClientAccess<'_> {
 
     fn heard(&self, id: ClientId) -> Option<Time> {
         let heard = self.at(id, |client| client.heard());
-        heard.or_else(|| self.clients.ended.lock().get(&id).copied())
+        heard.or_else(|| self.clients.heard_before_end(id))
     }
 
     fn last_frame(&self, id: ClientId) -> Option<Time> {
-        self.at(id, |client| client.last_frame())
+        let last = self.at(id, |client| client.last_frame());
+        last.or_else(|| self.clients.heard_before_end(id))
     }
 
     fn lags(&self, id: ClientId) -> bool {
@@ -504,6 +510,7 @@ mod tests {
         let access = ClientAccess::new(&clients, &stats, &load, None);
         clients.ended.lock().insert(ClientId(1), Time(5));
         assert_eq!(access.heard(ClientId(1)), Some(Time(5)));
+        assert_eq!(access.last_frame(ClientId(1)), Some(Time(5)));
         clients.forget(ClientId(1));
         assert_eq!(access.heard(ClientId(1)), None);
     }
