@@ -137,8 +137,11 @@ pub fn run(tool: &Tool) -> ExitCode {
             // Prints the results from before the failure. Errors are ignored, because the first
             // failure matters more.
             let _ = out.flush();
-            if !failure.message.is_empty() {
-                eprintln!("grevy: {failure}");
+            match tool {
+                _ if failure.message.is_empty() => {}
+                // A watch handles signals itself, so none would end a wait for the reader.
+                Tool::Watch(_) => output::say(failure.to_string()),
+                _ => eprintln!("grevy: {failure}"),
             }
             ExitCode::from(failure.exit as u8)
         }

@@ -1,7 +1,9 @@
 //! Finds the addresses at which other members can be asked.
 
+use crate::config::Listen;
 use crate::parts::Parts;
 use grevy_node::EnsembleMembers;
+use grevy_proto::address::Reach;
 use grevy_proto::membership::Member;
 use grevy_proto::{HostPort, ServerId};
 
@@ -41,7 +43,21 @@ impl<'a> Among<'a> {
 /// The reason why nobody can tell.
 pub fn address(parts: &Parts, among: Among<'_>, member: &Member) -> Result<HostPort, String> {
     let find = |member: &Member| client_address(parts, among.mine(), member);
-    among.unshared(find(member)?, |other| find(other).ok())
+    let address = among.unshared(find(member)?, |other| find(other).ok())?;
+    let own = parts.serving.client_port.wanted();
+    match own.is_some_and(|own| leads_to(&address, &own)) {
+        true => Err(format!("its address, {address}, leads to this server")),
+        false => Ok(address),
+    }
+}
+
+/// Whether a connection from this machine to `address` would reach the `own` port.
+fn leads_to(address: &HostPort, own: &Listen) -> bool {
+    let is_here = match own.is_every_address() {
+        true => Reach::of(&address.host) < Reach::Network,
+        false => own.host.as_deref() == Some(&*address.host),
+    };
+    is_here && address.port == own.port
 }
 
 fn client_address(
@@ -70,4 +86,24 @@ fn client_address(
         address.host = host().ok_or("its address is not known")?;
     }
     Ok(address)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_of_the_own_port_is_recognised() {
+        for (address, own, expected) in [
+            ("127.0.0.1:2181", None, true),
+            ("127.0.0.1:2182", None, false),
+            ("zoo2:2181", None, false),
+            ("127.0.0.1:2181", Some("127.0.0.1"), true),
+            ("127.0.0.2:2181", Some("127.0.0.1"), false),
+        ] {
+            let (host, port) = (own.map(str::to_owned), 2181);
+            let found = leads_to(&address.parse().unwrap(), &Listen { host, port });
+            assert_eq!(found, expected, "{address} {own:?}");
+        }
+    }
 }

@@ -265,6 +265,12 @@ fn has_certain_leader(answers: &[&Map<String, Value>]) -> bool {
         })
 }
 
+/// Whether a server was in read-only mode when it was ranked, or is so now.
+pub fn may_be_read_only(server: &AdminServer) -> bool {
+    let is_so_now = |(_, facts)| Rank::of(&facts) == Rank::ReadOnly;
+    server.is_read_only || server.facts("ensemble").is_ok_and(is_so_now)
+}
+
 /// Whether a server answers, and is not in read-only mode.
 pub fn takes_part(server: &AdminServer) -> bool {
     server

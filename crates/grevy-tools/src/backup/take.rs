@@ -298,7 +298,9 @@ fn take_from(server: &AdminServer, place: &Place, is_continued: bool) -> Result<
         let text = format!("{} does not tell the zxid of its snapshot", server.address);
         return Err(Failure::new(Exit::Refused, text));
     };
-    let content = check(&received.written()?, zxid)?;
+    let file = received.written()?;
+    let is_read_only = admin::may_be_read_only(server);
+    let content = check(&file, zxid)?;
     let name = names::snapshot(zxid, content.compression);
     let backups = prune::backups(place)?;
     let is_apart = match backups.iter().find(|backup| backup.zxid == zxid) {
@@ -310,7 +312,7 @@ fn take_from(server: &AdminServer, place: &Place, is_continued: bool) -> Result<
             let copied = histories.copied_by(zxid).filter(|_| !is_continued);
             // A log that was not continued proves nothing: the server may be busy, or behind.
             // An emptied ensemble has no transaction whose time would tell.
-            let is_emptied = zxid == Zxid::ZERO && !server.is_read_only;
+            let is_emptied = zxid == Zxid::ZERO && !is_read_only;
             let is_apart =
                 copied.is_some_and(|time| is_emptied || log::is_decided_after(server, zxid, time));
             if let Some(label) = histories.label(zxid, is_apart) {
@@ -324,7 +326,7 @@ fn take_from(server: &AdminServer, place: &Place, is_continued: bool) -> Result<
         name,
         znodes: content.znodes,
         is_apart,
-        is_read_only: server.is_read_only,
+        is_read_only,
     })
 }
 

@@ -129,15 +129,9 @@ fn ask(arguments: &Arguments, server: ServerId) -> Result<Verdict, Failure> {
     }
     let mut members = addresses(target, &config)?;
     let read = |config: &str| addresses(target, config).unwrap_or_default();
-    if let Some(ServerAddress { id, address }) = name_all(target, &mut members, read) {
-        // This machine's own server would answer in its place.
-        return Ok(Verdict::No(format!(
-            "server {} has the address {address}, and no other server tells its name; run this command on that server's machine, \
-             with --server localhost:{}",
-            id.unwrap_or_default(),
-            address.port
-        )));
-    }
+    let unnamed = name_all(target, &mut members, read);
+    // This machine's own server would answer in their place.
+    members.retain(|member| !unnamed.contains(&member.id));
     let words = Words::new(&target.session, PATIENCE)?;
     let look = || compare(&membership, server, &members, &words);
     let answer = match arguments.look || !membership.is_voter(server) {
@@ -216,7 +210,11 @@ fn compare(
     members: &[ServerAddress],
     words: &Words,
 ) -> Look {
-    let (mut members, mut missing, mut first) = (members.to_vec(), BTreeMap::new(), None);
+    let is_unnamed = |id: &&ServerId| members.iter().all(|it| it.id != Some(id.0));
+    let unnamed = membership.members.keys().filter(is_unnamed);
+    let why = "known only by an address that does not lead there from this machine";
+    let mut missing: BTreeMap<_, _> = unnamed.map(|id| (*id, why.to_owned())).collect();
+    let (mut members, mut first) = (members.to_vec(), None);
     loop {
         let mut reports = BTreeMap::new();
         for asked in Server::ask_all(&members, words) {
@@ -282,6 +280,19 @@ mod tests {
         });
         let id = Some(id);
         ServerAddress { id, address }
+    }
+
+    #[test]
+    fn a_voter_without_a_usable_address_counts_as_missing() {
+        let config = "server.1=0.0.0.0:1:2\nserver.2=b:1:2\nserver.3=c:1:2";
+        let membership = EnsembleMembers::parse(config).unwrap();
+        let (members, words) = (
+            [server(2, &[7]), server(3, &[7])],
+            Words::without_tls(PATIENCE),
+        );
+        let obstacle = |id| compare(&membership, ServerId(id), &members, &words).obstacle;
+        assert_eq!(obstacle(1), None);
+        assert!(obstacle(2).is_some_and(|it| it.contains("server 1 is known only by an address")));
     }
 
     #[test]

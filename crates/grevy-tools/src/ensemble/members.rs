@@ -93,12 +93,12 @@ fn search(target: &Target, listed_only: bool) -> Result<Found, Failure> {
 }
 
 /// Replaces hosts that lead only to the machine that uses them. A server's own line may have `0.0.0.0` or `localhost`, and
-/// the other servers then know its name. `read` finds the members in a configuration. Returns a member that is left with such a host.
+/// the other servers then know its name. `read` finds the members in a configuration. Returns the numbers of those that are left with such a host.
 pub(super) fn name_all(
     target: &Target,
     members: &mut [ServerAddress],
     read: impl Fn(&str) -> Vec<ServerAddress>,
-) -> Option<ServerAddress> {
+) -> Vec<Option<i64>> {
     let has_name = |address: &HostPort| Reach::of(&address.host) == Reach::Network;
     let named = members
         .iter()
@@ -112,7 +112,7 @@ pub(super) fn name_all(
         listed.is_some_and(|all| !all.iter().any(has_name))
     };
     if named.is_empty() || named.len() == members.len() || is_from_here() {
-        return None;
+        return Vec::new();
     }
     let other = target.session.connect_at_once_to(&named.join(",")).ok();
     let config = other.and_then(|it| it.client.get_config().wait().ok());
@@ -125,7 +125,8 @@ pub(super) fn name_all(
             member.address = known.address.clone();
         }
     }
-    members.iter().find(|it| !has_name(&it.address)).cloned()
+    let unnamed = members.iter().filter(|it| !has_name(&it.address));
+    unnamed.map(|it| it.id).collect()
 }
 
 /// Returns the text of `/zookeeper/config`; an empty one if that cannot be read.

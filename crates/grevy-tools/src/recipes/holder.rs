@@ -403,8 +403,13 @@ async fn give_back(held: Hold, client: &Client) {
 
 /// Begins to print a message. The result waits a moment at most for that.
 fn say_briefly(text: String) -> impl Future<Output = ()> {
-    let said = tokio::task::spawn_blocking(|| say(text));
-    async { drop(said.await) }
+    let (said, is_said) = tokio::sync::oneshot::channel::<()>();
+    // `spawn_blocking` would end the process if the command has used up the limit for threads.
+    drop(std::thread::Builder::new().spawn(move || {
+        say(text);
+        drop(said);
+    }));
+    async { drop(is_said.await) }
 }
 
 fn no_signals(error: &std::io::Error) -> Ran {

@@ -15,6 +15,7 @@ use crate::output;
 use crate::progress::Progress;
 use clap::Args;
 use grevy_cli::address::ConnectString;
+use grevy_client::SessionState;
 use grevy_client::blocking::Client;
 use grevy_client::{Acl, Answer, ErrorCode, SessionId, Stat};
 use serde_json::json;
@@ -141,9 +142,11 @@ fn refuse_overlap(
         return Ok(None);
     }
     let why = if original == copy {
-        // Servers that began with a copy of the same files have the same znodes, too.
+        // Servers that began with a copy of the same files have the same znodes, too. One without a leader knows no new session.
         let session = &arguments.target.session;
-        if !session.is_ensemble_of(&arguments.to_server, "--to-server")? {
+        if source.state() == SessionState::ConnectedReadOnly
+            || !session.is_ensemble_of(&arguments.to_server, "--to-server")?
+        {
             return Ok(None);
         }
         "would be copied onto itself, which can undo other clients' writes"

@@ -447,8 +447,11 @@ fn a_link_in_the_place_of_a_piece_keeps_the_log_behind_it() {
     let mut pieces = pieces.map(|entry| entry.expect("a file").path());
     let middle = pieces.find(|path| path.to_string_lossy().contains("/3-6-"));
     let (middle, moved) = (middle.expect("a piece"), format!("{folder}/moved"));
-    fs::rename(&middle, &moved).expect("it can be moved");
-    std::os::unix::fs::symlink(moved, middle).expect("a link");
+    let out_of_reach = format!("{folder}/unmounted");
+    fs::rename(&middle, &out_of_reach).expect("it can be moved");
+    std::os::unix::fs::symlink(&moved, middle).expect("a link");
+    life.back_up(1, &["--keep=9"]);
+    fs::rename(out_of_reach, moved).expect("it can be moved");
     life.back_up(1, &["--keep=9"]);
     assert_eq!(znodes_at(&folder, &end), Ok([3, 0]));
 }

@@ -344,6 +344,14 @@ fn watch_goes_on_after_a_failed_command_although_the_reader_of_messages_hangs() 
 }
 
 #[test]
+fn a_watch_without_a_server_has_its_exit_code_although_the_reader_of_messages_hangs() {
+    let (full, _reader) = full_stream();
+    let mut watch = grevy(&["watch", "/w", "--server=127.0.0.1:1", "--timeout=100"]);
+    let mut child = watch.stderr(full).spawn().expect("the command can be run");
+    assert_eq!(exit_code(&mut child), Some(6));
+}
+
+#[test]
 fn a_taken_lock_has_its_exit_code_although_the_message_cannot_be_printed() {
     let server = TestServer::new("stuck-timeout");
     let mut first = Held::start(&server, &["lock", "/l"]);
