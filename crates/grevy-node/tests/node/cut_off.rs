@@ -82,8 +82,11 @@ fn a_session_shorter_than_a_tick_outlasts_a_cut_between_an_observer_and_its_foll
         cluster
             .held_up
             .extend([(OBSERVER, master), (master, OBSERVER)]);
-        assert!(lasts(&mut cluster, OBSERVER, client, 6), "{offset:?}");
+        // A real observer leaves its silent follower within this time. Links here have no time limits.
+        cluster.run_for(TICK * 2);
         assert!(cluster.knows_session(leader, session), "{offset:?}");
+        cluster.run_for(TICK * 3);
+        assert!(!cluster.knows_session(leader, session), "{offset:?}");
     }
 }
 

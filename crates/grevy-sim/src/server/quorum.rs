@@ -564,6 +564,8 @@ impl Server {
             self.send(ctx, name_of(link), &Packet::Sync);
             return true;
         }
+        let from = run.quorum.get(&link).map(|end| end.other);
+        let is_late = self.late_reporter.is_some_and(|(it, _)| from == Some(it));
         match (ctx.options.bug, packet) {
             (Some(Bug::SyncsHistoryLate), Packet::NewLeader { .. }) => {
                 let last = run.node.peer().last();
@@ -572,7 +574,6 @@ impl Server {
             (Some(bug @ (Bug::CountsTwice | Bug::CountsTheRemoved)), Packet::Ack(zxid))
                 if zxid.counter() > 0 =>
             {
-                let from = run.quorum.get(&link).map(|end| end.other);
                 let is_removed = from.is_some_and(|from| p31::has_no_vote(&ctx.history, from));
                 if bug == Bug::CountsTheRemoved && !is_removed {
                     return false;
@@ -591,7 +592,7 @@ impl Server {
                     node.link_packet(now, tree, &*connections, other, ack);
                 }
             }
-            (Some(Bug::OverlooksBusyLearners), Packet::Ack(_)) if self.late_reporter.is_some() => {
+            (Some(Bug::OverlooksBusyLearners), Packet::Ack(_)) if is_late => {
                 // An acknowledgement of long ago is no sign of life.
                 let (long_ago, ack) = (
                     Now {
