@@ -44,8 +44,12 @@ impl<'a> Among<'a> {
 pub fn address(parts: &Parts, among: Among<'_>, member: &Member) -> Result<HostPort, String> {
     let find = |member: &Member| client_address(parts, among.mine(), member);
     let address = among.unshared(find(member)?, |other| find(other).ok())?;
-    let own = parts.serving.client_port.wanted();
-    match own.is_some_and(|own| leads_to(&address, &own)) {
+    elsewhere(address, parts.serving.client_port.wanted().as_ref())
+}
+
+/// Refuses another member's `address` if it leads to this server's `own` port of the same kind.
+pub(super) fn elsewhere(address: HostPort, own: Option<&Listen>) -> Result<HostPort, String> {
+    match own.is_some_and(|own| leads_to(&address, own)) {
         true => Err(format!("its address, {address}, leads to this server")),
         false => Ok(address),
     }

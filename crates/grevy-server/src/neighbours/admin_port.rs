@@ -1,5 +1,6 @@
 //! Questions to the admin servers of other members, for what the four-letter words there do not tell.
 
+use super::addresses::elsewhere;
 use super::port::Port;
 use super::{Among, LONGEST_LIST};
 use crate::config::AdminServer;
@@ -25,6 +26,7 @@ impl AdminPort {
         let find = |member: &Member| admin_address(server, among.mine(), member);
         let (address, commands) = find(member)?;
         let address = among.unshared(address, |other| Some(find(other).ok()?.0))?;
+        let address = elsewhere(address, server.map(|it| &it.listen))?;
         Ok(Self {
             port: Port::find(address)?,
             commands: commands.to_owned(),

@@ -136,13 +136,13 @@ impl Place {
         let mut items = Vec::new();
         for entry in entries {
             let entry = entry.map_err(failed)?;
-            // A piece that the list lacks would make the log behind it look useless. A link counts also if its file is out of reach.
+            // A piece that the list lacks would make the log behind it look useless, so its link counts even without the file.
             let metadata = match fs::metadata(entry.path()).or_else(|_| entry.metadata()) {
                 // Another process may delete old backups meanwhile.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 found => found.map_err(|error| Failure::file(&entry.path(), "read", &error))?,
             };
-            if (metadata.is_file() || metadata.is_symlink())
+            if (metadata.is_file() || (metadata.is_symlink() && !folder.is_empty()))
                 && let Ok(name) = entry.file_name().into_string()
             {
                 items.push(Item {

@@ -212,7 +212,7 @@ fn compare(
 ) -> Look {
     let is_unnamed = |id: &&ServerId| members.iter().all(|it| it.id != Some(id.0));
     let unnamed = membership.members.keys().filter(is_unnamed);
-    let why = "known only by an address that does not lead there from this machine";
+    let why = "known only by an address for its own machine (there, use --server localhost:PORT)";
     let mut missing: BTreeMap<_, _> = unnamed.map(|id| (*id, why.to_owned())).collect();
     let (mut members, mut first) = (members.to_vec(), None);
     loop {

@@ -105,7 +105,7 @@ pub(super) fn name_all(
         .map(|it| &it.address)
         .filter(|it| has_name(it));
     let named: Vec<String> = named.map(HostPort::to_string).collect();
-    // Such a host is right if the configuration is from this machine.
+    // Such a host stands for the server whose configuration was read, and that may be on this machine.
     let is_from_here = || {
         let listed = ConnectString::parse(&target.session.server).ok();
         let listed = listed.and_then(|it| it.listed().ok());
