@@ -17,6 +17,8 @@ pub(super) struct Pauses {
     last: Duration,
     taken: u32,
     last_line: Option<Instant>,
+    /// The time of the last line about a failure whose cause lies at this server.
+    last_own_line: Option<Instant>,
 }
 
 impl Pauses {
@@ -39,17 +41,26 @@ impl Pauses {
 
     /// Whether a failure at this time gets a log line.
     pub(super) fn takes_line(&mut self, now: Instant) -> bool {
-        let is_due = self.last_line.is_none_or(|it| now >= it + BETWEEN_LINES);
-        if is_due {
-            self.last_line = Some(now);
-        }
-        is_due
+        take_if_due(&mut self.last_line, now)
+    }
+
+    /// Like [`Self::takes_line`], for a cause at this server. A line about the other server's absence must not hide that.
+    pub(super) fn takes_own_line(&mut self, now: Instant) -> bool {
+        take_if_due(&mut self.last_own_line, now)
     }
 
     /// Notes a good connection: the next pause is the shortest again.
     pub(super) fn reset(&mut self) {
         *self = Self::default();
     }
+}
+
+fn take_if_due(last_line: &mut Option<Instant>, now: Instant) -> bool {
+    let is_due = last_line.is_none_or(|it| now >= it + BETWEEN_LINES);
+    if is_due {
+        *last_line = Some(now);
+    }
+    is_due
 }
 
 #[cfg(test)]
@@ -75,6 +86,13 @@ mod tests {
         };
         assert_eq!([(); 7].map(&mut next), [50, 100, 200, 400, 800, 1000, 1000]);
         assert_eq!(pauses.next().as_millis(), 2000);
+    }
+
+    #[test]
+    fn a_cause_at_this_server_gets_a_line_right_after_another_one() {
+        let (mut pauses, now) = (Pauses::default(), Instant::now());
+        assert!(pauses.takes_line(now) && pauses.takes_own_line(now));
+        assert!(!pauses.takes_line(now) && !pauses.takes_own_line(now));
     }
 
     #[test]

@@ -428,7 +428,12 @@ impl Peer {
     }
 
     fn unreachable(&self, context: &Context, pauses: &mut Pauses, error: &io::Error) {
-        if pauses.takes_line(Instant::now().into_std()) {
+        let now = Instant::now().into_std();
+        let is_due = match crate::open_files::are_used_up() {
+            true => pauses.takes_own_line(now),
+            false => pauses.takes_line(now),
+        };
+        if is_due {
             let guess = "is it running, and is that address right?";
             let advice = advice_after_dialling(error, &*context.events, guess);
             warn!(
