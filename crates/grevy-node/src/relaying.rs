@@ -305,8 +305,8 @@ impl Node {
     }
 
     /// Live sessions of observers that are late with their reports, which may have heard them. To the
-    /// leader this follower is punctual, so it would not wait for them. Each session is returned until
-    /// its timeout after the last report that named it, and so ends after about twice that time.
+    /// leader this follower is punctual, so it would not wait for them. Each session is returned for
+    /// its timeout, and two ticks at least, after the last report that named it. The session ends about a timeout later.
     /// `searched`: the time up to which the last report has looked.
     pub(crate) fn heard_by_late(&mut self, now: Now, searched: Time) -> Vec<Sign> {
         let held = self.wait_for_lost_learner();
