@@ -12,8 +12,9 @@ use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
 use core::time::Duration;
-use grevy_proto::SessionId;
+use grevy_proto::membership::Quorum;
 use grevy_proto::quorum::Packet;
+use grevy_proto::{ServerId, SessionId};
 use grevy_zab::LinkId;
 
 /// The session in the REVALIDATE that is a probe. Earlier versions answer that the session is not open.
@@ -90,6 +91,16 @@ impl LinkDelay {
     }
 }
 
+/// Returns the least delay within which a quorum stays, or the longest one if these voters are no quorum.
+fn delay_of_quorum(quorum: &Quorum, mut delays: Vec<(Duration, ServerId)>) -> Duration {
+    delays.sort_unstable();
+    let is_enough = |count: &usize| {
+        quorum.is_quorum(|voter| delays[..*count].iter().any(|(_, it)| *it == voter))
+    };
+    delays.truncate((1..delays.len()).find(is_enough).unwrap_or(delays.len()));
+    delays.pop().map_or(Duration::ZERO, |(delay, _)| delay)
+}
+
 impl Node {
     /// The time for which this server's writes have lately waited behind other packets between servers. Distance and disks
     /// do not count. Zero under a Java leader, and at observers behind followers.
@@ -125,17 +136,16 @@ impl Node {
         self.sum_up_delays();
     }
 
-    /// Sets a leader's delay to that of the quickest followers that complete a majority. Followers without probes count as quick.
+    /// Sets a leader's delay to that of the quickest followers that complete a quorum. Followers without probes count as quick.
     pub(crate) fn sum_up_delays(&mut self) {
         let (told, members) = (&mut self.link_delay.told, self.peer.members().committed());
         told.retain(|link, _| self.peer.serves_learner(*link));
         let learners = self.peer.learners().into_iter();
         let followers = learners.filter(|(_, server, _)| members.is_voter(*server));
-        let delays = followers.map(|(link, ..)| told.get(&link).copied().unwrap_or_default());
-        let mut delays: Vec<_> = delays.collect();
-        delays.sort_unstable();
-        delays.truncate(members.quorum.voters().len() / 2);
-        self.link_delay.delay = delays.pop().unwrap_or_default();
+        let delay = |link| told.get(&link).copied().unwrap_or_default();
+        let delays = followers.map(|(link, server, _)| (delay(link), server));
+        let delays = delays.chain([(Duration::ZERO, self.peer.id())]).collect();
+        self.link_delay.delay = delay_of_quorum(&members.quorum, delays);
     }
 
     /// Handles the leader's answer to a probe.
@@ -167,6 +177,18 @@ impl Node {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_delay_of_a_quorum_goes_by_weights() {
+        let servers = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\ngroup.1=1:2:3\n";
+        for (weight, expected) in [("", 20), ("weight.1=3", 0), ("weight.2=0", 30)] {
+            let members = crate::EnsembleMembers::parse(&format!("{servers}{weight}")).unwrap();
+            let delays = [(30, 3), (20, 2), (0, 1)];
+            let delays = delays.map(|(millis, id)| (Duration::from_millis(millis), ServerId(id)));
+            let delay = delay_of_quorum(&members.quorum, delays.into());
+            assert_eq!(delay.as_millis(), expected, "{weight}");
+        }
+    }
 
     /// Returns the delays after probes with these round trips in ms, each behind so many KiB.
     fn delays<const N: usize>(probes: [(u64, usize); N]) -> [u128; N] {

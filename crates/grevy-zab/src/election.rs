@@ -160,6 +160,7 @@ impl Election {
             over: false,
             config,
         };
+        election.abstain_if_unchecked();
         election.propose(election.own_vote());
         election.decide(now);
         election

@@ -319,6 +319,25 @@ fn a_follower_returns_to_its_leader_while_the_other_follower_is_frozen() {
     }
 }
 
+#[test]
+fn a_voter_that_has_missed_an_epoch_serves_while_the_only_follower_is_frozen() {
+    for seed in 1..=10 {
+        let mut cluster = with_data(3, seed, 1000);
+        let first = cluster.leader().unwrap();
+        let [back, other] = [1, 2].map(|step| (first + step) % 3);
+        cluster.kill(back);
+        cluster.kill(first);
+        cluster.start(first);
+        cluster.finish_all();
+        cluster.run_until("a later epoch", SECONDS, |c| {
+            c.serves(first) && c.serves(other)
+        });
+        cluster.hang(first + other - cluster.leader().unwrap());
+        cluster.start(back);
+        cluster.run_within("its return", 6 * TICK, |c| c.serves(back));
+    }
+}
+
 /// The other survivor repeats its vote only once a second by then.
 #[test]
 fn a_survivor_whose_disk_stood_still_hears_the_better_vote_at_once() {

@@ -56,7 +56,11 @@ fn step(peer: &Peer, may_be_refused: bool) -> &'static str {
             }
             false => ". Start them, or correct their server.N lines here if they have moved",
         }
-    } else if peer.waits_for().is_empty() && peer.abstains() && peer.parted().is_empty() {
+    } else if peer.waits_for().is_empty()
+        && peer.abstains()
+        && peer.parted().is_empty()
+        && peer.weightless_holder().is_none()
+    {
         ". This server may have lost data, and does not vote until a leader has sent it all data. \
          If it is new, create an empty file named initialize in its dataDir and start it again"
     } else {
@@ -117,6 +121,13 @@ fn state_and_why(peer: &Peer) -> (&'static str, String) {
             }
             if peer.has_withdrawn() {
                 return (NONE, withdrawn(&unreachable));
+            }
+            if let Some(ServerId(holder)) = peer.weightless_holder() {
+                let why = format!(
+                    "server {holder} has the newest data, and cannot lead because its weight is 0. Give it a weight \
+                     in the files of all servers, or empty it to give up the writes that only it has"
+                );
+                return (NONE, why);
             }
             let missing = peer.waits_for();
             if !missing.is_empty() {

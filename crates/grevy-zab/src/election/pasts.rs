@@ -225,9 +225,47 @@ impl Election {
         is_empty && run > 0 && told.is_some_and(|past| past.run > 0 && past.to != run)
     }
 
+    /// Has a server abstain whose history may lack something, and whose weight makes it a quorum. It would
+    /// otherwise elect itself before it has heard of the others' histories.
+    pub(super) fn abstain_if_unchecked(&mut self) {
+        let (me, quorum) = (self.candidate.id, &self.memberships.committed().quorum);
+        if self.candidate.voter_status == VoterStatus::Empty
+            && self.candidate.zxid > Zxid::ZERO
+            && quorum.voters().len() > 1
+            && quorum.is_quorum(|voter| voter == me)
+        {
+            self.candidate.voter_status = VoterStatus::Abstaining;
+        }
+    }
+
+    /// The voter without weight that may be the last one with some acknowledged writes. Nobody may elect it.
+    pub(crate) fn weightless_holder(&self) -> Option<ServerId> {
+        let longest = self.longest_of_all().filter(|_| self.is_in_doubt())?;
+        let quorum = &self.memberships.committed().quorum;
+        let is_weightless = quorum.contains(longest.leader) && quorum.weight(longest.leader) == 0;
+        (is_weightless && !self.trusts).then_some(longest.leader)
+    }
+
+    /// Whether `server` has no weight, and each quorum has a voter that has lost nothing of its history.
+    fn may_pass_over(&self, server: ServerId, history: &Past) -> bool {
+        let is_whole = |past: &Past| {
+            (past.holds == Holds::Sessions || past.is_written())
+                && !differ(past.origin.number, history.origin.number)
+        };
+        let quorum = &self.memberships.committed().quorum;
+        // Proposed voters may have acknowledged writes by other weights.
+        self.memberships.proposed().is_none()
+            && quorum.weight(server) == 0
+            && !quorum.is_quorum(|voter| !self.told(voter).is_some_and(is_whole))
+    }
+
+    fn best_of_all(&self) -> Option<Vote> {
+        self.longest_of_all().filter(|best| self.electable(best))
+    }
+
     /// The vote for the longest history of all, once every voter has told of its own. Nobody can have
     /// more then, even if each of them may have lost something.
-    fn best_of_all(&self) -> Option<Vote> {
+    fn longest_of_all(&self) -> Option<Vote> {
         let mut voters = self.memberships.voters();
         voters.retain(|voter| !self.is_lost(*voter));
         let tells = |voter| Some((voter, self.told(voter).filter(|past| past.end.is_some())?));
@@ -243,11 +281,12 @@ impl Election {
                 round: self.round(),
                 epoch: past.epoch,
             };
-            if !self.is_outdone(leader) && best.is_none_or(|best| rank(&next) > rank(&best)) {
+            let counts = !self.is_outdone(leader) && !self.may_pass_over(leader, past);
+            if counts && best.is_none_or(|best| rank(&next) > rank(&best)) {
                 best = Some(next);
             }
         }
-        best.filter(|best| best.zxid > Zxid::ZERO && self.electable(best))
+        best.filter(|best| best.zxid > Zxid::ZERO)
     }
 
     /// Whether votes matter to this server.

@@ -620,6 +620,7 @@ impl Leader {
             self.check_snapshot_stall(common, now)?;
             self.check_failed_snapshots(common)?;
             self.check_locked_out(common)?;
+            self.check_bypass(common, now)?;
         }
         self.ping(common);
         self.keep_waiting_learners(common, now);

@@ -24,6 +24,8 @@ pub(super) struct Waits {
     looking: BTreeMap<ServerId, Looking>,
     /// The time since which the transfers under way are too few, or others would do instead.
     doubted_since: Option<Time>,
+    /// The time since which an established leader hears no quorum, while an election would have one.
+    bypassed_since: Option<Time>,
 }
 
 /// A voter that looks for a leader.
@@ -99,6 +101,27 @@ impl Leader {
     /// Forgets the vote of a server that has joined, or is gone.
     pub fn forget_vote(&mut self, server: ServerId) {
         self.waits.looking.remove(&server);
+    }
+
+    /// Ends the role if its quorum is silent, and voters that look for a leader would make up another one. Followers may be
+    /// frozen for `syncLimit`. A Java server, or one that has missed an epoch, joins only a leader whose followers answer.
+    pub(super) fn check_bypass(&mut self, common: &Common, now: Time) -> Result<(), RoleEnded> {
+        let is_here = |server| {
+            self.hears_from(Stage::Connected, server, common, now)
+                || self.waits.looking.get(&server).is_some_and(|it| it.votes)
+        };
+        let is_bypassed = self.is_established()
+            && !self.hears_quorum_from(Stage::Connected, common, now)
+            && common.members.is_quorum(is_here);
+        let since = &mut self.waits.bypassed_since;
+        *since = is_bypassed.then(|| since.unwrap_or(now));
+        // This leader may have stood still itself, or a voter may be about to join.
+        match since.is_some_and(|since| now - since >= common.ping_interval() * 2) {
+            true => Err(RoleEnded(
+                "too few followers answer, and other servers look for a leader".into(),
+            )),
+            false => Ok(()),
+        }
     }
 
     /// Ends the role if the transfers of the history lead to no quorum. Later attempts get more time, and finally `initLimit`.

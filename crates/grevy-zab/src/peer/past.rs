@@ -91,6 +91,15 @@ impl Peer {
         }
     }
 
+    /// The voter without weight that has the longest history, if the others may have lost acknowledged writes.
+    /// There is no leader then.
+    pub fn weightless_holder(&self) -> Option<ServerId> {
+        match &self.role {
+            Role::Looking(election) => election.weightless_holder(),
+            _ => None,
+        }
+    }
+
     /// The voters that ran alone or were given up, and may lack acknowledged writes. Known only during an election.
     pub fn parted(&self) -> BTreeSet<ServerId> {
         match &self.role {

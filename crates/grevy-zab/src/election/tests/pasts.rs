@@ -345,12 +345,66 @@ fn a_restored_server_abstains_once_others_tell_of_a_history() {
 
 #[test]
 fn a_server_without_weight_gives_way_to_an_equal_history() {
-    let text = "server.1=s1:1:2\nserver.2=s2:1:2\nserver.3=s3:1:2\ngroup.1=1:2:3\nweight.3=0";
-    let mut election = in_doubt_among(Memberships::new(EnsembleMembers::parse(text).unwrap()));
+    let mut election = in_doubt_among(weighted([1, 1, 0]));
     for server in [2, 3] {
         hear(&mut election, server, "0.-1.-1@1", &remains(1, 5));
     }
     assert_eq!(election.proposal(), &vote("1.5.2@1"));
+}
+
+/// Three servers with these weights.
+fn weighted(weights: [u32; 3]) -> Memberships {
+    let mut text = String::from("group.1=1:2:3\n");
+    for (id, weight) in (1..).zip(weights) {
+        text += &alloc::format!("server.{id}=s{id}:1:2\nweight.{id}={weight}\n");
+    }
+    Memberships::new(EnsembleMembers::parse(&text).unwrap())
+}
+
+#[test]
+fn a_restored_server_that_is_a_quorum_by_itself_waits_for_the_others() {
+    let candidate = Candidate {
+        id: ServerId(1),
+        zxid: Zxid(5),
+        epoch: 1,
+        voter_status: VoterStatus::Empty,
+    };
+    let mut election = Election::start(at(0), candidate, weighted([3, 1, 1]), 0, CONFIG);
+    let own = Past {
+        run: RUN,
+        ..remains(1, 5)
+    };
+    election.know(own, []);
+    for server in [2, 3] {
+        election.handle_peer(at(0), ServerId(server), false);
+    }
+    let told = outputs(&mut election);
+    assert!(!told.iter().any(|it| it.starts_with('=')), "{told:?}");
+    assert_eq!(election.waits_for(), [2, 3].map(ServerId).into());
+    for server in [2, 3] {
+        election.handle_peer(at(0), ServerId(server), true);
+        hear(
+            &mut election,
+            server,
+            "1.9.3@1",
+            &past_end(Holds::Data, 1, 9),
+        );
+    }
+    assert_eq!(election.proposal(), &vote("1.9.3@1"));
+}
+
+/// Server 2 is in each quorum, so it has all acknowledged writes unless it may lack something, too.
+#[test]
+fn the_longest_history_without_weight_is_passed_over_only_if_nothing_is_lost() {
+    for (holds, expected) in [(Holds::Data, true), (Holds::Remains, false)] {
+        let mut election = in_doubt_among(weighted([1, 1, 0]));
+        hear(&mut election, 2, "1.6.2@1", &past_end(holds, 1, 6));
+        hear(&mut election, 3, "1.7.3@1", &past_end(Holds::Data, 1, 7));
+        assert_eq!(election.trusts(), expected);
+        assert_eq!(election.proposal().leader == ServerId(2), expected);
+        let holder = election.weightless_holder();
+        assert_eq!(holder, (!expected).then_some(ServerId(3)));
+    }
 }
 
 /// Server 2 lags, has only sessions, and hears of data at server 3. The emptied server may have acknowledged that data.
