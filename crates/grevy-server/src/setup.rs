@@ -31,8 +31,10 @@ pub fn node_config(
 ) -> NodeConfig {
     let limits = &config.limits;
     let types = &config.node_types;
+    // With extended types, a first byte of 255 marks owners that are no sessions. Members with such an id are refused.
+    let fits = |id: &i64| config.member.is_some() || !types.extended_types || id & 0xff != 0xff;
     let mut node = NodeConfig {
-        server_id: ServerId(config.my_id.unwrap_or(STANDALONE_ID)),
+        server_id: ServerId(config.my_id.filter(fits).unwrap_or(STANDALONE_ID)),
         tick: config.timing.tick,
         min_session_timeout: config.timing.min_session_timeout,
         max_session_timeout: config.timing.max_session_timeout,
@@ -197,6 +199,17 @@ mod tests {
     use grevy_proto::acl::perms;
     use grevy_proto::{Acl, Id};
     use grevy_tree::permission::AccessList;
+
+    #[test]
+    fn sessions_of_a_standalone_server_do_not_look_like_extended_types() {
+        let arguments = Arguments::parse(["2181", "/zk", "-Dzookeeper.extendedTypesEnabled=true"]);
+        let mut config = load(&arguments, &OnDisk).expect("good").config;
+        for (my_id, expected) in [(254, 254), (255, STANDALONE_ID)] {
+            config.my_id = Some(my_id);
+            let node = node_config(&config, 1, [0; 32], None);
+            assert_eq!(node.server_id, ServerId(expected));
+        }
+    }
 
     #[test]
     fn lists_for_users_of_a_missing_provider_stay_closed() {

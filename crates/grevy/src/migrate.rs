@@ -83,13 +83,10 @@ pub fn run(arguments: &Arguments) -> ExitCode {
             return verdict(Some(INVALID_INVOCATION));
         }
     };
-    // Options for a JVM, and settings without effect, are what a change brings with it.
-    let (from_flags, from_file): (Vec<Finding>, _) = loaded
-        .warnings
-        .into_iter()
-        .partition(|warning| matches!(warning.origin, Origin::Argument(_)));
-    print_all("warning", &from_file);
-    for flag in flags.iter().filter(|flag| must_go_on(flag, &from_flags)) {
+    let mut warnings = loaded.warnings;
+    warnings.retain(is_news);
+    print_all("warning", &warnings);
+    for flag in flags.iter().filter(|flag| must_go_on(flag)) {
         print("carry", flag);
     }
     for difference in differences(&loaded.initial_text, &flags, &loaded.config) {
@@ -115,8 +112,16 @@ fn verdict(refused: Option<u8>) -> ExitCode {
     ExitCode::from(refused.unwrap_or(0))
 }
 
-/// Whether a flag of the JVM sets something that Grevy has, too.
-fn must_go_on(flag: &str, ignored: &[Finding]) -> bool {
+/// Whether a warning is about more than the JVM and its libraries, which [`differences`] covers.
+fn is_news(warning: &Finding) -> bool {
+    match &warning.origin {
+        Origin::Argument(flag) => must_go_on(flag) && !warning.is_about_java_options(),
+        _ => true,
+    }
+}
+
+/// Whether a flag of the JVM may set something that Grevy has, too.
+fn must_go_on(flag: &str) -> bool {
     const WITHOUT_MEANING: [&str; 7] = [
         "-Dzookeeper.log.",
         "-Dzookeeper.root.logger",
@@ -126,10 +131,7 @@ fn must_go_on(flag: &str, ignored: &[Finding]) -> bool {
         "-Dlog4j",
         "-Dlogback",
     ];
-    let is_ignored = ignored
-        .iter()
-        .any(|finding| matches!(&finding.origin, Origin::Argument(text) if text == flag));
-    flag.starts_with("-D") && !is_ignored && !WITHOUT_MEANING.iter().any(|m| flag.starts_with(m))
+    flag.starts_with("-D") && !WITHOUT_MEANING.iter().any(|m| flag.starts_with(m))
 }
 
 /// Tells what works in another way.
@@ -155,6 +157,13 @@ fn differences(file: &str, flags: &[String], config: &Config) -> Vec<String> {
             "a server is refused if its certificate is for none of the hosts in the server lines; \
              ZooKeeper 3.9 checks that only with fips-mode=false. Give each server a certificate for \
              its host, or set ssl.quorum.hostnameVerification=false"
+                .to_owned(),
+        );
+    }
+    if sets("oraclePath") {
+        found.push(
+            "there is no oracle, and Grevy joins no leader that an oracle has elected; first remove \
+             oraclePath from both Java servers, and restart them"
                 .to_owned(),
         );
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::endpoint::{Listen, host_alone};
+use super::endpoint::{Listen, client_host};
 use super::keys;
 use super::reader::Reader;
 use super::tls::Secure;
@@ -75,8 +75,19 @@ impl Clients {
         })
     }
 
+    /// Warns if a port without TLS may be open against the operator's will.
+    pub(super) fn warn_of_any_port(&self, reader: &mut Reader<'_>) {
+        let is_any = self.listen.as_ref().is_some_and(|it| it.port == 0);
+        if is_any && self.secure_port().is_some_and(|it| it.port != 0) {
+            reader.warn(
+                "clientPort",
+                "0 opens any free port, unlike in ZooKeeper up to 3.8; remove the line if all clients are to use secureClientPort",
+            );
+        }
+    }
+
     pub(super) fn read(reader: &mut Reader<'_>) -> Self {
-        let host = reader.text("clientPortAddress").and_then(host_alone);
+        let host = client_host(reader, "clientPortAddress");
         let port = reader.port("clientPort");
         if port.is_none() && reader.is_set("clientPortAddress") {
             reader.error(
@@ -88,7 +99,7 @@ impl Clients {
             listen: port.map(|port| Listen { host, port }),
             linearizable: reader.port("grevy.linearizableClientPort"),
             linearizable_everywhere: reader.flag("grevy.linearizableReads"),
-            secure: Secure::read(reader),
+            secure: Secure::read(reader, port),
             backlog: reader
                 .limit("clientPortListenBacklog")
                 .unwrap_or_else(default_backlog),

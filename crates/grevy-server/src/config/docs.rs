@@ -28,7 +28,8 @@ One of three; each has its own number in the file `myid` in `dataDir`:
     server.2=zk2.example.org:2888:3888
     server.3=zk3.example.org:2888:3888
 
-- Every setting can stand in the file and after `-D`, with or without `zookeeper.` in front. Arguments win.
+- Every setting can stand in the file and after `-D`, with or without `zookeeper.` in front. Arguments win,
+  except over the members that an ensemble with `reconfigEnabled` has written down.
 - [`grevy server --check zoo.cfg`](command-line.md#a-server-before-its-start) shows whether a server would
   start.
 - A server with a wrong setting does not start, and names all mistakes with file and line. Where ZooKeeper

@@ -5,6 +5,8 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use grevy_proto::address::Bracketed;
 
+use super::reader::Reader;
+
 /// An address to listen on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listen {
@@ -32,6 +34,18 @@ impl fmt::Display for Listen {
         let host = self.host.as_deref().unwrap_or("0.0.0.0");
         write!(f, "{}:{}", Bracketed(host), self.port)
     }
+}
+
+/// Reads the address of a port for clients from the setting `key`.
+pub(super) fn client_host(reader: &mut Reader<'_>, key: &str) -> Option<String> {
+    let host = host_alone(reader.text(key)?);
+    if host.is_none() {
+        reader.warn(
+            key,
+            "is empty, so this server listens at every address, and ZooKeeper only at 127.0.0.1; write an address",
+        );
+    }
+    host
 }
 
 /// Reads a host that is a setting of its own. As in Java, an IPv6 address may have brackets. It may

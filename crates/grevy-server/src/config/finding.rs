@@ -40,6 +40,17 @@ pub struct Finding {
     pub text: String,
 }
 
+/// The warning about options for a JVM.
+pub(super) const FOR_JAVA: &str =
+    "options for a Java program are ignored; Grevy is not one, and needs no heap size";
+
+impl Finding {
+    /// Whether this is the warning about options for a JVM.
+    pub fn is_about_java_options(&self) -> bool {
+        self.text == FOR_JAVA
+    }
+}
+
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.origin)?;

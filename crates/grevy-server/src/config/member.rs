@@ -427,13 +427,22 @@ fn adopt_client_port(
     let Some(line) = mine.and_then(|mine| mine.client.as_ref()) else {
         return;
     };
-    if let Some(own) = &clients.listen
-        && !agree(own, line)
-    {
-        reader.error(
+    let ServerId(id) = my_id;
+    match &clients.listen {
+        // Up to ZooKeeper 3.8, port 0 means that none is set.
+        Some(own) if own.port == 0 && line.port != 0 => reader.warn(
             "clientPort",
-            format!("the clients' address {own} differs from {line} in the line server.{}; make them the same, or remove clientPort", my_id.0),
-        );
+            format!("0 is ignored, because the line server.{id} has the port {}; remove clientPort", line.port),
+        ),
+        Some(own) if !agree(own, line) => reader.error(
+            "clientPort",
+            format!("the clients' address {own} differs from {line} in the line server.{id}; make them the same, or remove clientPort"),
+        ),
+        Some(own) if line.is_wildcard() && !own.is_every_address() => reader.warn(
+            "clientPortAddress",
+            format!("is ignored, so this server listens at every address; end the line server.{id} with ;{own}"),
+        ),
+        _ => {}
     }
     clients.listen = Some(Listen {
         host: Some(line.host.clone().into()),

@@ -50,6 +50,12 @@ pub(super) fn read(reader: &mut Reader<'_>, context: &Context<'_>) -> Found {
     };
     let dynamic = garbled::find_file(reader, context.files, "dynamicConfigFile", dynamic);
     for line in &lines {
+        // A server takes such lines out of the main file, but cannot take them out of its arguments.
+        let is_argument = matches!(line.origin, Origin::Argument(_));
+        if is_argument && context.ensemble.reconfig && is_written_by_a_server(&dynamic) {
+            reader.report.warn(&line.origin, "", outdated_by(&dynamic));
+            continue;
+        }
         let text = format!("must be in the dynamic configuration file {dynamic}, not here");
         reader.report.error(&line.origin, &line.name, text);
     }
@@ -156,6 +162,18 @@ pub(super) fn read_dynamic(
 fn version_of_file_name(name: &str) -> i64 {
     let suffix = name.rsplit_once('.').map(|(_, suffix)| suffix);
     suffix.and_then(|s| parse_version(s).ok()).unwrap_or(0)
+}
+
+/// Whether a dynamic file has the name that a server gives it after a change of the members.
+pub(super) fn is_written_by_a_server(name: &str) -> bool {
+    name.contains(".dynamic.") && version_of_file_name(name) > 0
+}
+
+/// The warning about an argument that names members, beside a dynamic file that a server has written.
+pub(super) fn outdated_by(dynamic: &str) -> String {
+    format!(
+        "is ignored, because the ensemble keeps its present members in {dynamic}; remove this argument"
+    )
 }
 
 /// One line about the members, not parsed yet.

@@ -307,6 +307,7 @@ impl Config {
             extended_types: node_types.extended_types,
         };
         let member = MemberSettings::read(reader, &context, &mut clients);
+        clients.warn_of_any_port(reader);
         let peer_security = PeerSecurity::read(reader, logins, member.is_some());
         if let Some(member) = &member {
             own_ports::check(reader, member, &ensemble, &clients, &administration);

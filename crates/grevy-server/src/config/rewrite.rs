@@ -66,7 +66,12 @@ pub fn static_text(text: &str, dynamic: &str, moved: Moved) -> String {
         }
     }
     let kept = kept.trim_end();
-    let newline = if kept.is_empty() { "" } else { "\n" };
+    let newline = match kept {
+        "" => "",
+        // A blank line ends the last entry, which would otherwise go on in the added lines.
+        _ if properties::is_continued(kept) => "\n\n",
+        _ => "\n",
+    };
     let everywhere = match moved.every_address {
         true => format!("{EVERYWHERE}=true\n"),
         false => String::new(),
@@ -110,6 +115,17 @@ mod tests {
         };
         let text = static_text("clientPort=1\nclientPortListenBacklog=77\n", "d", moved);
         assert_eq!(text, "clientPortListenBacklog=77\ndynamicConfigFile=d\n");
+    }
+
+    #[test]
+    fn a_backslash_at_the_end_does_not_swallow_the_dynamic_file() {
+        for end in ["\\", "\\\n", "\\ \n", "\\\n\nserver.1=a:1:2\n"] {
+            let text = static_text(&format!("a=b,\\\n  c,{end}"), "d", Moved::default());
+            let (entries, _) = properties::parse(&text);
+            let entries: Vec<_> = entries.iter().map(|it| (&*it.key, &*it.value)).collect();
+            assert_eq!(entries, [("a", "b,c,"), ("dynamicConfigFile", "d")]);
+            assert_eq!(static_text(&text, "d", Moved::default()), text);
+        }
     }
 
     #[test]

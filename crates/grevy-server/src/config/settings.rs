@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::arguments::Arguments;
-use super::finding::{Origin, Report};
+use super::finding::{FOR_JAVA, Origin, Report};
 use super::keys::{self, JavaSource, Key, Kind, Support};
-use super::properties;
 use super::suggest::nearest;
 use super::value::{self, quoted};
+use super::{members, properties};
 use crate::user;
 
 /// One setting as the operator wrote it.
@@ -89,14 +89,19 @@ impl Settings {
     /// overrides the command line, so a difference causes a warning.
     pub fn add_arguments(&mut self, arguments: &Arguments, report: &mut Report) {
         let mut foreign = arguments.java.clone();
-        for (name, value) in &arguments.properties {
+        let mut properties: Vec<_> = arguments.properties.iter().collect();
+        // The effect of this setting depends on `reconfigEnabled`.
+        properties.sort_by_key(|(name, _)| name.ends_with("dynamicConfigFile"));
+        for (name, value) in properties {
             self.properties.insert(name.clone(), value.clone());
             let origin = Origin::Argument(format!("-D{name}"));
             match meaning(name).filter(|meaning| !is_of_another_program(meaning, name)) {
-                Some(meaning) => match overlooked(&meaning, name, value) {
-                    Some(text) => report.warn(&origin, "", text),
-                    None => self.add(meaning, name, value.clone(), origin, report),
-                },
+                Some(meaning) => {
+                    match overlooked(&meaning, name, value).or_else(|| self.outdated(&meaning)) {
+                        Some(text) => report.warn(&origin, "", text),
+                        None => self.add(meaning, name, value.clone(), origin, report),
+                    }
+                }
                 None if name.starts_with("zookeeper.") => {
                     report.warn(&origin, "", unknown_in_file(name));
                 }
@@ -105,11 +110,7 @@ impl Settings {
         }
         if !foreign.is_empty() {
             let origin = Origin::Argument(foreign.join(" "));
-            report.warn(
-                &origin,
-                "",
-                "options for a Java program are ignored; Grevy is not one, and needs no heap size",
-            );
+            report.warn(&origin, "", FOR_JAVA);
         }
         for argument in &arguments.unknown {
             let origin = Origin::Argument(argument.clone());
@@ -119,6 +120,19 @@ impl Settings {
                 "is not an argument of the server; write -Dname=value for a setting",
             );
         }
+    }
+
+    /// Returns a warning if an argument would replace the dynamic file that a server has named in the main file.
+    /// The server would forget committed changes of the members.
+    fn outdated(&self, meaning: &Meaning) -> Option<String> {
+        let reconfig = self.get("reconfigEnabled")?;
+        let written = self.get("dynamicConfigFile").filter(|setting| {
+            matches!(meaning, Meaning::Single(key) if key.name == setting.key.name)
+                && same(reconfig.key, &reconfig.value, "true")
+                && matches!(setting.origin, Origin::Line { .. })
+                && members::is_written_by_a_server(&setting.value)
+        });
+        written.map(|setting| members::outdated_by(&setting.value))
     }
 
     /// Adds a setting that comes neither from a file nor from `-D`.

@@ -324,6 +324,21 @@ fn mistakes_in_settings_that_zookeeper_does_not_use_are_no_refusal() {
     load_with(THREE, &[("/data/myid", "\r\n 2\r\n")], &[]).expect("blank lines are no mistake");
 }
 
+#[test]
+fn values_with_another_meaning_in_zookeeper_cause_a_warning() {
+    for (line, expected) in [
+        ("secureClientPort=0", "is ignored"),
+        ("clientPortAddress=", "listens at every address"),
+        ("localSessionsEnabled=", "false is used"),
+        ("quorumListenOnAllIPs=yes", "false is used"),
+    ] {
+        let loaded = good(&format!("{STANDALONE}{line}\n"));
+        assert_eq!(loaded.config, good(STANDALONE).config);
+        let told = lines(&loaded.warnings).concat();
+        assert!(told.contains(expected), "{line}: {told}");
+    }
+}
+
 /// Java reads the file as ISO-8859-1, and thus gives the directory another name.
 #[test]
 fn data_of_a_java_server_are_found_below_a_name_with_an_accent() {

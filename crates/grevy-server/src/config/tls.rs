@@ -2,7 +2,7 @@
 
 use grevy_tls::{ClientAuth, Password, Role, Settings, Store};
 
-use super::endpoint::{Listen, host_alone};
+use super::endpoint::{Listen, client_host};
 use super::reader::Reader;
 
 /// TLS for clients.
@@ -21,9 +21,9 @@ pub struct Secure {
 }
 
 impl Secure {
-    /// Reads the settings. `None`: clients cannot use TLS.
-    pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
-        let host = reader.text("secureClientPortAddress").and_then(host_alone);
+    /// Reads the settings. `None`: clients cannot use TLS. `plain`: the value of `clientPort`.
+    pub(super) fn read(reader: &mut Reader<'_>, plain: Option<u16>) -> Option<Self> {
+        let host = client_host(reader, "secureClientPortAddress");
         let port = reader.port("secureClientPort");
         if port.is_none() && reader.is_set("secureClientPortAddress") {
             reader.error(
@@ -33,13 +33,21 @@ impl Secure {
         }
         let checks_hosts = reader.flag("ssl.hostnameVerification");
         let checks_clients = reader.flag("ssl.clientHostnameVerification");
-        let secure = Self {
+        let mut secure = Self {
             checks_clients: checks_hosts && checks_clients,
             listen: port.map(|port| Listen { host, port }),
             is_unified: reader.flag("client.portUnification"),
             settings: read_settings(reader, "ssl.", Role::Server),
             super_user: reader.filled("X509AuthenticationProvider.superUser"),
         };
+        // If both ports are 0, that can only mean any free ones.
+        if port == Some(0) && plain != Some(0) && secure.settings.key_store.is_none() {
+            reader.warn(
+                "secureClientPort",
+                "0 is ignored without a certificate, as in ZooKeeper up to 3.8; remove the line",
+            );
+            secure.listen = None;
+        }
         let cause = match (&secure.listen, secure.is_unified) {
             (Some(_), _) => "secureClientPort",
             (None, true) if secure.settings.key_store.is_none() => {

@@ -123,8 +123,16 @@ fn read(key: &Key, text: &str) -> Result<Value, Wrong> {
 /// # Errors
 /// If ZooKeeper refuses to start with such a value, or does not know the key.
 pub(super) fn instead(key: &Key, wrong: Wrong) -> Result<Substitute, Wrong> {
+    /// ZooKeeper refuses other words than true and false here only from 3.7 on. Flags for TLS and SASL stay strict.
+    const ONCE_LENIENT: [&str; 4] = [
+        "localSessionsEnabled",
+        "localSessionsUpgradingEnabled",
+        "quorumListenOnAllIPs",
+        "syncEnabled",
+    ];
     // Providers of metrics read their own settings as Java programs read properties.
-    let is_lenient = key.name.starts_with("metricsProvider.") && key.kind == Kind::Flag;
+    let is_lenient = key.name.starts_with("metricsProvider.") && key.kind == Kind::Flag
+        || ONCE_LENIENT.contains(&key.name);
     if (key.java_source == JavaSource::Cfg && !is_lenient) || key.name.starts_with("grevy.") {
         return Err(wrong);
     }

@@ -272,3 +272,26 @@ fn flags_in_variables_and_files_of_a_java_server_are_to_be_carried_over() {
     ];
     assert!(carried.map(str::trim).eq(expected), "{out}");
 }
+
+#[test]
+fn a_flag_that_overrides_the_file_or_has_no_effect_is_named_before_a_migration() {
+    let directory = &directory("migrate-overrides");
+    configure(directory, "clientPort=0\nskipACL=no\n");
+    let (_, out, _) = finish(grevy(&[
+        "migrate",
+        "check",
+        &directory.join("zoo.cfg").to_string_lossy(),
+        "-Dzookeeper.skipACL=yes",
+        "-Dzookeeper.connection_throttle_tokens=100",
+        "-Dzookeeper.log.dir=/logs",
+        "-Xmx1g",
+    ]));
+    let warnings = out.lines().filter_map(|line| line.strip_prefix("warning"));
+    let warnings: String = warnings.collect();
+    for expected in ["the file would win", "has no effect"] {
+        assert!(warnings.contains(expected), "{expected}\n{out}");
+    }
+    for unwanted in ["log.dir", "-Xmx"] {
+        assert!(!warnings.contains(unwanted), "{unwanted}\n{out}");
+    }
+}

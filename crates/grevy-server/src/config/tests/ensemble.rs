@@ -386,3 +386,41 @@ fn server_lines_without_a_version_void_a_proposal() {
     let member = with_proposal("1", "/members").member.expect("a member");
     assert_eq!(member.last_seen, None);
 }
+
+#[test]
+fn members_that_the_ensemble_has_written_win_over_arguments() {
+    let text = "dataDir=/data\ninitLimit=1\nsyncLimit=1\nreconfigEnabled=true\n\
+                dynamicConfigFile=zoo.cfg.dynamic.2a\n";
+    let old = "server.1=a:1:2;3\nserver.2=b:1:2;3\n";
+    let new = format!("{old}server.3=c:1:2;3\n");
+    let files = [
+        ("/data/myid", "1"),
+        ("old", old),
+        ("zoo.cfg.dynamic.2a", &new),
+    ];
+    for argument in ["-DdynamicConfigFile=old", "-Dserver.1=a:1:2;3"] {
+        let loaded = load_with(text, &files, &[argument]).expect("good");
+        let members = loaded.config.member.expect("an ensemble").membership;
+        assert_eq!((members.version, members.members.len()), (0x2a, 3));
+        assert_eq!(loaded.warnings.len(), 1, "{:?}", loaded.warnings);
+    }
+    let arguments = ["-DdynamicConfigFile=old", "-DreconfigEnabled=false"];
+    let member = load_with(text, &files, &arguments)
+        .expect("good")
+        .config
+        .member;
+    assert_eq!(member.expect("an ensemble").membership.members.len(), 2);
+}
+
+#[test]
+fn the_own_line_replaces_port_0_and_a_name_with_a_warning() {
+    for more in ["clientPort=0", "clientPort=2181\nclientPortAddress=a"] {
+        let loaded = load_with(&format!("{THREE}{more}\n"), &[("/data/myid", "1")], &[]);
+        let Loaded {
+            config, warnings, ..
+        } = loaded.expect("good");
+        let listen = config.clients.listen.expect("a port");
+        assert_eq!(listen.to_string(), "0.0.0.0:2181");
+        assert_eq!(warnings.len(), 1, "{more}: {warnings:?}");
+    }
+}
