@@ -522,7 +522,7 @@ impl Connection {
                 };
                 let ids = auth::len(&self.ids);
                 let events = self.note_write(op, reader.rest(), view);
-                self.unanswered.writes.add(op, reader.rest());
+                self.unanswered.writes.add(op, reader.rest(), &self.ids);
                 self.unanswered.submit(Submitted {
                     xid: header.xid,
                     op,
@@ -530,6 +530,7 @@ impl Connection {
                     len: frame.len(),
                     bytes: frame.len() + ids,
                     weight: effort::weight(op, reader.rest(), ids) + events,
+                    names: effort::of_new_names(op, reader.rest()),
                     path,
                     dialect: dialect.map(Box::new),
                     confirms: false,

@@ -115,6 +115,21 @@ impl Weighing {
     }
 }
 
+/// Returns the most bytes that a write adds to lists of znodes. Long multis are not searched, because few are under way at once.
+#[inline]
+pub(crate) fn of_new_names(op: OpCode, record: &[u8]) -> u32 {
+    /// Bytes for the length of a name, and for a sequence number.
+    const BESIDE_NAME: usize = 16;
+    let bytes = match op {
+        OpCode::SetData => 0,
+        _ => named::sum(op, record, |change| match change.kind {
+            ChangeKind::Created => change.path.len() + BESIDE_NAME,
+            ChangeKind::DataChanged | ChangeKind::Deleted => 0,
+        }),
+    };
+    u32::try_from(bytes).unwrap_or(u32::MAX)
+}
+
 /// Returns the [`weight`] of the data that a write's deletions free. Long writes are not searched.
 #[inline]
 pub(crate) fn of_freed(op: OpCode, record: &[u8], tree: &Tree) -> usize {

@@ -1,7 +1,7 @@
 //! Answers in the order of the requests: to reads from the tree, and to requests that the node has completed.
 
 use super::notebook::Answered;
-use super::unanswered::Submitted;
+use super::unanswered::{Overtaking, Submitted};
 use super::{CloseReason, Connection, View};
 use crate::auth;
 use crate::dialect::SpokenDialect;
@@ -36,7 +36,7 @@ impl Connection {
         }
     }
 
-    /// Answers the oldest request, if it is a read.
+    /// Answers the oldest request, if it is a read, and the syncs that have waited only for that read.
     pub(super) fn answer_first<W: Watches>(&mut self, view: View<'_, W>) {
         self.unanswered.read_ahead(view.tree);
         let Some(read) = self.unanswered.pop_read() else {
@@ -45,6 +45,14 @@ impl Connection {
         let mut reader = Reader::new(&read.frame);
         if let Ok(header) = RequestHeader::decode(&mut reader) {
             self.answer(header, reader, read.received, view);
+        }
+        while let Some(sync) = self.unanswered.pop_overtaking() {
+            let Overtaking {
+                request,
+                code,
+                record,
+            } = *sync;
+            self.conclude(request, code, |out| out.extend(record), view);
         }
     }
 
@@ -57,7 +65,7 @@ impl Connection {
             return expected;
         }
         let own = self.unanswered.writes.shown_by(op, reader.rest());
-        match self.speaks {
+        let known = match self.speaks {
             _ if op == OpCode::WhoAmI => {
                 auth::len(&self.ids) + reads::expected_len(op, reader, self.session, own, view)
             }
@@ -65,7 +73,8 @@ impl Connection {
                 reads::dialect::expected_len(op, reader, own, view)
             }
             _ => reads::expected_len(op, reader, self.session, own, view),
-        }
+        };
+        known + self.unanswered.names_in(op)
     }
 
     /// Answers a request from the state in `view`.
@@ -156,7 +165,7 @@ impl Connection {
 
     /// Completes the oldest request that was submitted to the node. Sends the reply with the record
     /// that `record` writes, then answers the reads that waited behind it, from the state that it
-    /// left. Deferred reads and those without room go on waiting, unless another submitted request
+    /// left. Deferred reads and those without room go on waiting, unless a submitted write
     /// follows them. `ConnectionLoss` ends the connection, except for a sync with no read behind it.
     pub fn complete<W: Watches>(
         &mut self,
@@ -164,13 +173,31 @@ impl Connection {
         record: impl FnOnce(&mut Vec<u8>),
         view: View<'_, W>,
     ) {
-        let Some(request) = self.unanswered.pop_submitted() else {
-            // Only a closing connection forgets its requests.
-            return;
-        };
+        if self.has_waiting_reads() {
+            let mut bytes = Vec::new();
+            if code == ErrorCode::Ok {
+                record(&mut bytes);
+            }
+            return self.unanswered.overtake(code, bytes);
+        }
+        // Only a closing connection forgets its requests.
+        if let Some(request) = self.unanswered.pop_submitted() {
+            self.conclude(request, code, record, view);
+            self.answer_behind(view);
+        }
+    }
+
+    /// Sends the reply to a completed request, which has no other one before it.
+    #[inline]
+    fn conclude<W: Watches>(
+        &mut self,
+        request: Submitted,
+        code: ErrorCode,
+        record: impl FnOnce(&mut Vec<u8>),
+        view: View<'_, W>,
+    ) {
         if request.confirms {
-            self.confirmed(code, view);
-            return self.answer_behind(view);
+            return self.confirmed(code, view);
         }
         // Reads behind a failed sync would get an old state, and many clients never look at a sync's result.
         let is_lone_sync = request.op == OpCode::Sync && !self.unanswered.begins_with_read();
@@ -213,7 +240,6 @@ impl Connection {
             },
             request.path,
         );
-        self.answer_behind(view);
     }
 
     /// Answers the reads behind a request that is over.
@@ -230,7 +256,7 @@ impl Connection {
         // These reads cannot wait, or the client's next write would overtake them. No more reads
         // were accepted than had room. They exceed it by much only if others have made the data
         // much longer since. Long data stay in the tree, and the shell counts them once they are outdated.
-        while self.unanswered.is_any_submitted() && self.unanswered.begins_with_read() {
+        while self.unanswered.is_any_write_submitted() && self.unanswered.begins_with_read() {
             let waiting = self.unsent_answers();
             if waiting.saturating_sub(self.output.data_len()) > limit {
                 return self.cut_off(waiting);

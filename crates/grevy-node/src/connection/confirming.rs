@@ -75,6 +75,7 @@ impl Connection {
             len: 0,
             bytes: auth::len(&self.ids),
             weight: auth::len(&self.ids),
+            names: 0,
             path: 0,
             dialect: None,
             confirms: true,

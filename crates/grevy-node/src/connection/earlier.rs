@@ -18,6 +18,7 @@ impl Connection {
             len: 0,
             bytes: 0,
             weight: 0,
+            names: 0,
             path: 0,
             dialect: None,
             confirms: true,

@@ -2,7 +2,7 @@
 
 use crate::effort;
 use crate::request::named_path;
-use grevy_proto::OpCode;
+use grevy_proto::{Id, OpCode};
 
 /// Writes of up to this many bytes count for every read. Looking at their paths would cost more than it saves.
 const SHORT: usize = 1024;
@@ -14,14 +14,16 @@ pub(super) struct OwnWrites {
     anywhere: usize,
     /// Bytes of these values.
     value: usize,
+    /// Bytes that the client's logins add to access control lists.
+    logins: usize,
     /// The [`bit`] of each path with such a value.
     paths: u64,
 }
 
 impl OwnWrites {
-    /// Adds a write.
+    /// Adds a write of a client with these identities.
     #[inline]
-    pub fn add(&mut self, op: OpCode, record: &[u8]) {
+    pub fn add(&mut self, op: OpCode, record: &[u8], ids: &[Id]) {
         let mut anywhere = record.len();
         if record.len() > SHORT
             && let Some(path) = named_path(op, record)
@@ -31,16 +33,16 @@ impl OwnWrites {
             self.paths |= bit(path);
         }
         self.anywhere = self.anywhere.max(anywhere);
+        self.logins = self.logins.max(effort::of_logins(op, record, ids));
     }
 
     /// Returns the most bytes that one of the writes adds to the answer for a znode of this read.
     #[inline]
     pub fn shown_by(&self, op: OpCode, record: &[u8]) -> usize {
         let shows_value = match op {
+            OpCode::GetAcl => return self.anywhere + self.logins,
             _ if self.paths == 0 => false,
-            OpCode::GetChildren | OpCode::GetChildren2 | OpCode::FilteredList | OpCode::GetAcl => {
-                false
-            }
+            OpCode::GetChildren | OpCode::GetChildren2 | OpCode::FilteredList => false,
             OpCode::GetData => named_path(op, record).is_some_and(|it| self.paths & bit(it) != 0),
             _ => true,
         };

@@ -8,7 +8,7 @@ use crate::time::Time;
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
-use grevy_proto::{OpCode, Xid};
+use grevy_proto::{ErrorCode, OpCode, Xid};
 use grevy_tree::Tree;
 
 /// Most requests for which an idle connection keeps room.
@@ -28,6 +28,8 @@ pub(super) struct Submitted {
     pub(super) bytes: usize,
     /// Its [weight](crate::effort::weight).
     pub(super) weight: usize,
+    /// Most bytes that it adds to lists of znodes.
+    pub(super) names: u32,
     /// Length of its path among the kept ones, in bytes.
     pub(super) path: u16,
     /// More about it, if it is in the dialect of ClickHouse Keeper.
@@ -44,9 +46,19 @@ pub(super) struct WaitingRead {
     pub(super) received: Time,
 }
 
+/// A sync or a confirmation that the node has completed while reads before it waited for room.
+#[derive(Debug)]
+pub(super) struct Overtaking {
+    pub(super) request: Submitted,
+    pub(super) code: ErrorCode,
+    /// The record of its reply.
+    pub(super) record: Vec<u8>,
+}
+
 #[derive(Debug)]
 enum Request {
     Submitted(Submitted),
+    Overtaking(Box<Overtaking>),
     /// A [`WaitingRead`] whose frame is among the kept ones.
     Read {
         len: usize,
@@ -63,6 +75,8 @@ pub(super) struct Unanswered {
     submitted: usize,
     /// How many of those get no reply.
     confirmations: usize,
+    /// How many of those are syncs or confirmations, which change nothing.
+    syncs: usize,
     /// When the newest request that the node has came, if that has the leader confirmed.
     confirms_from: Option<Time>,
     /// Bytes of their frames, and of the identities that other servers get with them.
@@ -71,6 +85,8 @@ pub(super) struct Unanswered {
     submitted_bytes: usize,
     /// Weight of those that the node has.
     weight: usize,
+    /// Most bytes that those add to lists of znodes.
+    names: usize,
     /// Bytes of the reads among them, and expected bytes of their answers.
     expected: usize,
     /// The part of these bytes that came behind the last submitted request.
@@ -87,7 +103,7 @@ pub(super) struct Unanswered {
 }
 
 impl Unanswered {
-    /// Number of requests that get a reply.
+    /// Number of requests, without the confirmations that the node has.
     pub(super) fn len(&self) -> usize {
         self.requests.len() - self.confirmations
     }
@@ -115,6 +131,20 @@ impl Unanswered {
         self.weight
     }
 
+    /// Returns the most bytes that the names of znodes under way add to the answer of such a read.
+    pub(super) fn names_in(&self, op: OpCode) -> usize {
+        match op {
+            OpCode::GetChildren
+            | OpCode::GetChildren2
+            | OpCode::GetEphemerals
+            | OpCode::MultiRead
+            | OpCode::FilteredList
+            | OpCode::ListWithStatAndData
+            | OpCode::ListRecursive => self.names,
+            _ => 0,
+        }
+    }
+
     pub(super) fn expected(&self) -> usize {
         self.expected
     }
@@ -131,6 +161,11 @@ impl Unanswered {
     /// Whether the node has any of them.
     pub(super) fn is_any_submitted(&self) -> bool {
         self.submitted > 0
+    }
+
+    /// Whether the node has any that may change the answers to the reads before it.
+    pub(super) fn is_any_write_submitted(&self) -> bool {
+        self.submitted > self.syncs
     }
 
     /// Whether the oldest request is a read, which waits only for room in the output or for its connection's turn.
@@ -157,10 +192,12 @@ impl Unanswered {
         self.submitted += 1;
         self.expected_behind_last = 0;
         self.confirmations += usize::from(request.confirms);
+        self.syncs += usize::from(request.op == OpCode::Sync);
         self.confirms_from = request.confirms.then_some(request.received);
         self.bytes += request.bytes;
         self.submitted_bytes += request.bytes;
         self.weight += request.weight;
+        self.names += request.names as usize;
         self.requests.push_back(Request::Submitted(request));
     }
 
@@ -219,7 +256,7 @@ impl Unanswered {
         let near = self.requests.iter().take(64);
         let frames = near.filter_map(|request| match request {
             Request::Read { len, .. } => rest.split_off(..*len),
-            Request::Submitted(_) => None,
+            Request::Submitted(_) | Request::Overtaking(_) => None,
         });
         self.ahead.next(tree, frames);
     }
@@ -227,24 +264,60 @@ impl Unanswered {
     /// Takes the oldest request, if the node has it.
     #[inline]
     pub(super) fn pop_submitted(&mut self) -> Option<Submitted> {
-        if self.begins_with_read() {
-            return None;
-        }
-        let Some(Request::Submitted(request)) = self.requests.pop_front() else {
+        let is_submitted = |request: &mut Request| matches!(request, Request::Submitted(_));
+        let Request::Submitted(request) = self.requests.pop_front_if(is_submitted)? else {
             return None;
         };
+        self.count_out(&request);
+        self.note_end();
+        Some(request)
+    }
+
+    /// Keeps the outcome of the oldest request that the node has, until the reads before it are answered.
+    pub(super) fn overtake(&mut self, code: ErrorCode, record: Vec<u8>) {
+        let is_submitted = |request: &Request| matches!(request, Request::Submitted(_));
+        let Some(at) = self.requests.iter().position(is_submitted) else {
+            return;
+        };
+        if let Some(Request::Submitted(request)) = self.requests.remove(at) {
+            debug_assert_eq!(request.op, OpCode::Sync);
+            self.count_out(&request);
+            self.expected += record.len();
+            let overtaking = Overtaking {
+                request,
+                code,
+                record,
+            };
+            self.requests
+                .insert(at, Request::Overtaking(Box::new(overtaking)));
+        }
+    }
+
+    /// Takes the oldest request, if the node has completed it already.
+    #[inline]
+    pub(super) fn pop_overtaking(&mut self) -> Option<Box<Overtaking>> {
+        let is_overtaking = |request: &mut Request| matches!(request, Request::Overtaking(_));
+        let Request::Overtaking(overtaking) = self.requests.pop_front_if(is_overtaking)? else {
+            return None;
+        };
+        self.expected -= overtaking.record.len();
+        self.note_end();
+        Some(overtaking)
+    }
+
+    /// Notes that the node no longer has the request.
+    #[inline]
+    fn count_out(&mut self, request: &Submitted) {
         self.submitted -= 1;
         self.bytes -= request.bytes;
         self.submitted_bytes -= request.bytes;
         self.weight -= request.weight;
-        if request.confirms {
-            self.confirmations -= 1;
-        }
+        self.names -= request.names as usize;
+        self.confirmations -= usize::from(request.confirms);
+        self.syncs -= usize::from(request.op == OpCode::Sync);
         if self.submitted == 0 {
             self.confirms_from = None;
         }
-        self.note_end();
-        Some(request)
     }
 
     /// Takes the oldest request, if it is a read.

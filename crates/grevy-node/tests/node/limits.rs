@@ -4,7 +4,7 @@ use crate::world::World;
 use grevy_node::connection::OutputBuffer;
 use grevy_node::{ClientId, CloseReason, NodeConfig};
 use grevy_proto::multi::{MultiOp, encode_multi};
-use grevy_proto::request::{Auth, Read, SetAcl, WatchOf};
+use grevy_proto::request::{Auth, PathOnly, Read, SetAcl, WatchOf};
 use grevy_proto::{Acl, Encode, ErrorCode, Id, OpCode};
 
 /// Bytes of data of the znodes in these tests.
@@ -243,6 +243,45 @@ fn a_long_value_under_way_is_expected_only_in_answers_that_may_show_it() {
 }
 
 #[test]
+fn lists_are_expected_to_have_the_names_of_all_own_creates_under_way() {
+    for op in [OpCode::GetChildren, OpCode::GetEphemerals] {
+        let (mut world, client) = reader();
+        for number in 0..100 {
+            world.create(client, &format!("/{number:0200}"), 1);
+        }
+        world.read(client, op, "/", false);
+        assert!(world.bytes_expected(client) > 100 * 200, "{op:?}");
+        assert!(!world.is_receptive(client));
+    }
+}
+
+#[test]
+fn lists_are_not_expected_to_have_the_names_of_answered_creates_twice() {
+    let (mut world, client) = reader();
+    world.create(client, "/a/first", 0);
+    for number in 0..100 {
+        world.create(client, &format!("/a/{number:0200}"), 0);
+        world.sync_one();
+        world.take_output(client);
+    }
+    world.read(client, OpCode::GetChildren, "/small", false);
+    assert!(world.bytes_expected(client) < 1000);
+}
+
+#[test]
+fn an_access_list_is_expected_to_have_the_logins_of_an_own_write_under_way() {
+    let (mut world, client) = reader();
+    let login = format!("{}:secret", "x".repeat(SIZE));
+    let (kind, scheme, auth) = (0, "digest".into(), Some(login.as_bytes()));
+    world.send(client, OpCode::Auth, &Auth { kind, scheme, auth });
+    let id = Id::new("auth", "");
+    let (path, acl, version) = ("/small".into(), vec![Acl { perms: 31, id }], -1);
+    world.send(client, OpCode::SetAcl, &SetAcl { path, acl, version });
+    world.read(client, OpCode::GetAcl, "/small", false);
+    assert!(world.bytes_expected(client) > SIZE);
+}
+
+#[test]
 fn answers_with_long_names_are_expected_to_be_long() {
     let name = "x".repeat(SIZE);
     let ops = [
@@ -353,6 +392,30 @@ fn reads_before_a_submitted_write_are_answered_without_room() {
             assert_eq!((frames.len(), long.count()), (reads + 2, reads));
         }
     }
+}
+
+#[test]
+fn reads_before_a_sync_wait_until_the_client_has_read() {
+    let (mut world, client) = reader();
+    ask_for_more_than_expected(&mut world, client, 10);
+    for _ in 0..3 {
+        world.send(client, OpCode::Sync, &PathOnly { path: "/".into() });
+        world.send(client, OpCode::Sync, &PathOnly { path: "/".into() });
+        world.read(client, OpCode::GetData, "/small", false);
+    }
+    world.sync();
+    assert_eq!(world.weight_under_way(client), 0);
+    let mut frames = world.frames(client);
+    while !world.is_receptive(client) {
+        assert_eq!(world.closing(client), None);
+        world.answer_waiting(client);
+        let next = world.frames(client);
+        assert!((1..=3).contains(&next.len()));
+        frames.extend(next);
+    }
+    assert_eq!(frames.len(), 1 + 10 + 9);
+    assert!(frames.is_sorted_by_key(|frame| frame.xid.0));
+    assert_eq!(world.bytes_expected(client), 0);
 }
 
 #[test]
