@@ -484,6 +484,17 @@ def test_status_commands_in_readme(new_server):
         assert "standalone" in done.stdout, (command, done.stdout)
 
 
+def test_an_expired_session_names_the_connection_that_it_has_moved_to(new_server):
+    server = new_server(config={"tickTime": "200"}).start()
+    with Wire(server.port) as old, Wire(server.port) as new:
+        session = old.connect(timeout=3000)
+        new.connect(timeout=3000, session=session.id, password=session.password)
+        host, port = new.sock.getsockname()
+        new.sock.close()
+        wait_until(lambda: "expired: nothing" in server.log_tail(), "the session expires")
+    assert f"its client at {host}:{port} " in server.log_tail()
+
+
 def test_an_expired_session_names_its_client(new_server):
     server = new_server(config={"tickTime": "200"}).start()
     with Wire(server.port) as wire:

@@ -153,6 +153,17 @@ def test_a_leader_that_stood_still_says_so_when_it_loses_its_followers(new_ensem
     assert looks[0].endswith("; this server stood still just before\n")
 
 
+def test_a_server_that_stood_still_says_so_when_a_session_expires(new_server):
+    server = new_server(config={"tickTime": "200"}).start()
+    said = log_from_now(server)
+    with Wire(server.port) as silent:
+        silent.connect(timeout=4000)
+        with frozen(server):
+            time.sleep(1.5)
+        line = wait_until(lambda: re.search("expired: .*\n", said()), "the session expires")
+    assert line[0].endswith("; this server stood still just before\n")
+
+
 def test_a_voter_that_has_promised_a_later_epoch_is_let_in(new_ensemble):
     ensemble = new_ensemble(*THREE, config={"tickTime": "2000"}).start()
     first = ensemble.await_leader()

@@ -394,6 +394,14 @@ impl SessionClock {
         }
     }
 
+    /// Adds `time` to all deadlines.
+    pub(crate) fn put_off_all_by(&mut self, time: Duration) {
+        for entry in self.sessions.values_mut() {
+            entry.deadline = entry.deadline + time;
+        }
+        self.index_deadlines();
+    }
+
     /// Adds `time` to the deadlines of the sessions that may be at the learner behind `link`.
     pub(crate) fn put_off_reported_by(&mut self, link: LinkId, time: Duration) {
         for (id, entry) in &mut self.sessions {

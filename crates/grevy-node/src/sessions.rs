@@ -135,6 +135,13 @@ impl Node {
         self.make_up_for(pause, now, &|client| clients.heard(client));
     }
 
+    /// Lets all sessions last longer, by the time between this node's start and the first moment when clients can be heard.
+    pub fn allow_for_start(&mut self, time: Duration) {
+        if self.peer.leads() {
+            self.clock.put_off_all_by(time);
+        }
+    }
+
     fn make_up_for(&mut self, pause: Duration, now: Now, heard: Hearing<'_>) {
         // No session ends by a learner's deadlines, and nearly all of them are long past.
         if self.peer.leads() {

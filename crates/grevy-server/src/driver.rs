@@ -211,7 +211,10 @@ impl Driver {
         clients.deliver();
         self.follow_up(after);
         for expired in clients.take_expired() {
-            self.farewells.tell_expired(&expired);
+            let has_stood_still = self
+                .pulse
+                .has_stood_still(self.clock.time(), expired.timeout);
+            self.farewells.tell_expired(&expired, has_stood_still);
         }
         result
     }

@@ -287,7 +287,7 @@ impl Server {
             events,
             queues,
         ));
-        timer::allow_for_slow_start(driver, self.recovered_at);
+        timer::allow_for_start(driver, self.recovered_at);
         tasks.spawn(timer::run(driver.clone()));
         tasks.spawn(timer::watch_handshakes(driver.clone()));
         tasks.spawn(timer::enforce_deadlines(driver.clone(), serving.clone()));

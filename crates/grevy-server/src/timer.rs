@@ -3,6 +3,7 @@
 use crate::clients::client::Client;
 use crate::clients::shared::Shared;
 use crate::clients::watch_limit::WatchLimit;
+use crate::clock::Suspensions;
 use crate::driver::Driver;
 use crate::metrics::process;
 use grevy_node::unread_handshakes::LONG_WAIT;
@@ -23,21 +24,25 @@ const SLOW_HANDSHAKE: Duration = Duration::from_secs(1);
 /// session expires.
 fn notice_pause(driver: &Driver, now: Now) {
     if let Some(pause) = driver.pulse.beat(now.time) {
-        warn!(
-            "this server stood still for {} ms: its process was stopped, or its machine is \
-             suspended or overloaded at times. Sessions get more time to be heard",
-            pause.as_millis()
-        );
-        driver.with_node(|node, port| node.stood_still_for(now, pause, port));
+        make_up_for(driver, now, pause);
     }
 }
 
-/// Gives sessions more time if no client could be heard for long `since` their recovery. A name lookup or a disk may have been slow.
-pub(crate) fn allow_for_slow_start(driver: &Driver, since: Time) {
-    let now = driver.clock.now();
-    if now.time - since > BEAT {
-        driver.with_node(|node, port| node.stood_still_for(now, now.time - since, port));
-    }
+fn make_up_for(driver: &Driver, now: Now, pause: Duration) {
+    warn!(
+        "this server stood still for {} ms: its process was stopped, or its machine is \
+         suspended or overloaded at times. Sessions get more time to be heard",
+        pause.as_millis()
+    );
+    driver.with_node(|node, port| node.stood_still_for(now, pause, port));
+}
+
+/// Gives sessions back the time `since` their recovery, in which no client could be heard. A name lookup or a disk may have been slow.
+pub(crate) fn allow_for_start(driver: &Driver, since: Time) {
+    /// Time until the first clients have connected.
+    const CONNECTING: Duration = Duration::from_millis(50);
+    let lost = driver.clock.time() - since + CONNECTING.min(driver.node_config.tick / 4);
+    driver.with_node(|node, _| node.allow_for_start(lost));
 }
 
 /// Wakes the node at its deadlines, until the server stops.
@@ -112,6 +117,7 @@ pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
     driver.pulse.beat(shared.clock.time());
     let mut watch_limit = WatchLimit::new(process::memory_limit());
     let mut spared = 0;
+    let mut suspensions = Suspensions::new();
     loop {
         let are_watches_near = watch_limit.note_growth(&shared);
         // A pause counts from the last beat. Between many pauses, sessions must not get the time back in which the server ran.
@@ -121,6 +127,9 @@ pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
             false => drop(tokio::time::timeout(BEAT, shared.backlog.line_forms()).await),
         }
         notice_pause(&driver, shared.clock.now());
+        if let Some(pause) = suspensions.look() {
+            make_up_for(&driver, shared.clock.now(), pause);
+        }
         let now = Instant::now().into_std();
         // After a pause, handshakes may wait in their sockets.
         if driver.pulse.has_just_stood_still(shared.clock.time()) && spared < SPARING_ROUNDS {

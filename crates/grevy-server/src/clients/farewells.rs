@@ -60,7 +60,8 @@ impl Farewells {
     }
 
     /// Writes or counts the line for an expired session, with its timeout and its client's last address.
-    pub(crate) fn tell_expired(&self, expired: &Expired) {
+    /// `has_stood_still`: whether this server has paused within that timeout.
+    pub(crate) fn tell_expired(&self, expired: &Expired, has_stood_still: bool) {
         let (session, ms) = (expired.session, expired.timeout.as_millis());
         let remembered = self.take_address(session);
         let place = match (expired.server, expired.address.or(remembered)) {
@@ -68,8 +69,12 @@ impl Farewells {
             (None, Some(address)) => format!(" at {address}"),
             (None, None) => String::new(),
         };
+        let pause = match has_stood_still {
+            true => "; this server stood still just before",
+            false => "",
+        };
         let line = format!(
-            "session {session} expired: nothing was heard of its client{place} for {ms} ms"
+            "session {session} expired: nothing was heard of its client{place} for {ms} ms{pause}"
         );
         self.write(Kind::Expired, &line);
     }

@@ -125,7 +125,7 @@ impl Shared {
         // Bytes may have come after the last whole request.
         let heard = client.heard();
         self.clients.remove(client, heard);
-        let (session, is_over) = {
+        let (session, has_left) = {
             let mut wire = client.wire();
             wire.is_over = true;
             wire.count_under_way(&self.clients.intake);
@@ -140,15 +140,19 @@ impl Shared {
             if let Some(audit) = &self.audit {
                 audit.changes(wire.conn.take_all_audited());
             }
-            let is_over = matches!(
+            let has_left = matches!(
                 wire.conn.closing(),
-                Some(CloseReason::SessionClosed(_) | CloseReason::SessionExpired(_))
+                Some(
+                    CloseReason::SessionClosed(_)
+                        | CloseReason::SessionExpired(_)
+                        | CloseReason::SessionMoved(_)
+                )
             );
-            (wire.conn.last_session(), is_over)
+            (wire.conn.last_session(), has_left)
         };
         self.clients.let_in();
         self.forget_watches(WatcherId(client.id().0));
-        if let Some(session) = session.filter(|_| !is_over) {
+        if let Some(session) = session.filter(|_| !has_left) {
             self.farewells.remember(session, client.peer());
         }
         self.node.client_closed(client.id(), session, heard);

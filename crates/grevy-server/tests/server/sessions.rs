@@ -247,6 +247,23 @@ fn a_stopping_server_ends_no_session_while_it_waits_for_another_client() {
 }
 
 #[test]
+fn sessions_of_before_a_restart_have_their_whole_timeout_once_clients_are_heard() {
+    let server = TestServer::new("whole-timeout", "tickTime=200\nforceSync=no\n");
+    let timeout = Duration::from_secs(3);
+    Client::connect_for(server.address, timeout).create("/lock", b"", 1);
+    drop(server);
+    let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join("server-whole-timeout/zoo.cfg");
+    let recovered = TestServer::recover(&file, &[]);
+    std::thread::sleep(timeout / 3);
+    let start = Instant::now();
+    let server = TestServer::run(recovered);
+    let mut watcher = Client::connect(server.address);
+    watcher.watch_on("/lock");
+    assert_eq!(watcher.event(), "/lock");
+    assert!(start.elapsed() >= timeout, "{:?}", start.elapsed());
+}
+
+#[test]
 fn sessions_outlast_a_slow_start_behind_the_recovery() {
     let server = TestServer::new("slow-start", "tickTime=1000\nforceSync=no\n");
     let timeout = Duration::from_secs(2);
