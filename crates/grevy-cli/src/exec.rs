@@ -92,7 +92,7 @@ pub fn run(command: &Command, session: &Session, console: &dyn Console) -> Resul
             check(path)?;
             delete(client, path, *version).at(path)
         }
-        Command::DeleteAll { path, batch } => delete_all(client, path, *batch),
+        Command::DeleteAll { path, batch } => delete_all(session, path, *batch),
         Command::DelQuota { path, limit } => quota::delete(client, console, path, *limit),
         Command::Get {
             path,
@@ -350,11 +350,12 @@ fn delete(client: &Client, path: &str, version: i32) -> Result<(), Error> {
 
 /// Deletes a subtree, children before their parents: the reverse of the order in which they are
 /// found.
-fn delete_all(client: &Client, path: &str, batch: i32) -> Result<(), CliError> {
+fn delete_all(session: &Session, path: &str, batch: i32) -> Result<(), CliError> {
+    let client = &session.client;
     check(path)?;
     let mut tree = subtree(client, path)?;
     // Nobody can delete this znode, and most others would be gone before its turn.
-    if path == "/" && tree.iter().any(|path| path == "/zookeeper/config") {
+    if session.server_path(path) == "/" && tree.iter().any(|path| path == "/zookeeper/config") {
         return Err(CliError::new(
             "Failed to delete some node(s) in the subtree! The root cannot be deleted, so nothing was. Name one of its children.",
         ));

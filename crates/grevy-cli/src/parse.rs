@@ -75,8 +75,10 @@ fn reader(name: &str) -> Option<(Spec, Read)> {
         "getEphemerals" => (spec::NONE, get_ephemerals),
         "listquota" => (spec::NONE, list_quota),
         "ls" => (spec::LS, ls),
+        "ls2" => (spec::NONE, ls2),
         "reconfig" => (spec::RECONFIG, reconfig),
         "removewatches" => (spec::REMOVE_WATCHES, remove_watches),
+        "rmr" => (spec::NONE, rmr),
         "set" => (spec::SET, set),
         "setAcl" => (spec::SET_ACL, set_acl),
         "setquota" => (spec::SET_QUOTA, set_quota),
@@ -242,6 +244,23 @@ fn ls(input: &Input, said: &mut Messages) -> Result<Command, CliError> {
     })
 }
 
+/// A command of ZooKeeper 3.5.
+fn ls2(input: &Input, said: &mut Messages) -> Result<Command, CliError> {
+    said.deprecated("ls2", "ls [-s] path");
+    Ok(Command::Ls {
+        path: input.arg(1)?,
+        stat: true,
+        watch: input.optional(2).is_some(),
+        recursive: false,
+    })
+}
+
+/// A command of ZooKeeper 3.5.
+fn rmr(input: &Input, said: &mut Messages) -> Result<Command, CliError> {
+    said.deprecated("rmr", "deleteall");
+    delete_all(input, said)
+}
+
 fn reconfig(input: &Input, _: &mut Messages) -> Result<Command, CliError> {
     let has = |flag| input.parsed.has(flag);
     let is_whole = has("file") || has("members");
@@ -301,10 +320,12 @@ fn remove_watches(input: &Input, _: &mut Messages) -> Result<Command, CliError> 
 }
 
 fn set(input: &Input, _: &mut Messages) -> Result<Command, CliError> {
-    /// Accepts base64 without padding, as Java's decoder does.
+    /// Accepts base64 without padding and with spare bits, as Java's decoder does.
     const BASE64: GeneralPurpose = GeneralPurpose::new(
         &STANDARD,
-        GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
+        GeneralPurposeConfig::new()
+            .with_decode_padding_mode(DecodePaddingMode::Indifferent)
+            .with_decode_allow_trailing_bits(true),
     );
     let (path, data) = (input.arg(1)?, input.arg(2)?);
     let data = match input.parsed.has("b") {

@@ -79,7 +79,11 @@ pub fn limit_to(
     } else {
         let mut limits = read(client, &limits_path)?;
         limits.set(limit, value);
-        let used = read(client, &stats_path)?;
+        // An earlier attempt may have ended between its two creates. Servers enforce no such quota.
+        let used = read(client, &stats_path).or_else(|_| {
+            create(client, &stats_path, Some(&Track::zero()))?;
+            read(client, &stats_path)
+        })?;
         client
             .set_data(&limits_path, limits.to_string().as_bytes(), None)
             .wait()

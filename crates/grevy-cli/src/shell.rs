@@ -91,6 +91,8 @@ pub struct Shell {
     host: String,
     history: Vec<String>,
     print_watches: Arc<AtomicBool>,
+    /// Whether the last `connect` has failed. Java's program ends then, so scripts rely on the exit code.
+    has_failed_to_connect: bool,
     /// Encrypts all connections, if it is set.
     pub tls: Option<Tls>,
     /// Exit code of the last command.
@@ -107,6 +109,7 @@ impl Shell {
             current: Current::default(),
             history: Vec::new(),
             print_watches: Arc::new(AtomicBool::new(true)),
+            has_failed_to_connect: false,
             tls: None,
             exit_code: 0,
         }
@@ -246,7 +249,9 @@ impl Shell {
             }
             ("connect", host) => {
                 let host = host.unwrap_or(&self.host).to_owned();
-                self.connect(&host)?;
+                let connected = self.connect(&host);
+                self.has_failed_to_connect = connected.is_err();
+                connected?;
                 self.settle();
             }
             _ => return self.ask_server(words).map(|()| Flow::Next),
@@ -262,6 +267,12 @@ impl Shell {
                 words.first().map_or("", String::as_str),
             ));
         };
+        if self.has_failed_to_connect {
+            let host = &self.host;
+            return Err(CliError::new(format!(
+                "Not connected, because connect {host} has failed"
+            )));
+        }
         let Some(session) = self.alive_session() else {
             return Ok(());
         };
@@ -324,6 +335,15 @@ mod tests {
         let console: Arc<dyn Console> = Arc::clone(&recorder) as _;
         let options = Options::parse(std::iter::empty());
         (recorder, Shell::new(console, options))
+    }
+
+    #[test]
+    fn commands_fail_after_a_failed_connect() {
+        let (_, mut shell) = shell();
+        for line in ["connect host:x", "set /a b", "quit"] {
+            shell.run_line(line);
+            assert_eq!(shell.exit_code, 1, "{line}");
+        }
     }
 
     #[test]

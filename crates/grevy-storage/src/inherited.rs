@@ -12,7 +12,7 @@ const FILE: &str = "grevy.inherited";
 const TEMPORARY: &str = "grevy.inherited.new";
 
 /// The last zxid of what another server wrote; `None` if Grevy began the directory `dir`.
-pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Zxid>, DiskError> {
+pub fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Zxid>, DiskError> {
     // Without a readable zxid, all of it may be another server's.
     disk::read_zxid(disk, &dir.join(FILE), Zxid(i64::MAX))
 }

@@ -3,6 +3,7 @@
 pub mod aside;
 pub mod disk;
 pub mod epochs;
+pub mod inherited;
 pub mod log;
 pub mod mark;
 pub mod names;
@@ -20,7 +21,6 @@ mod departure;
 mod header;
 mod held;
 mod incomplete;
-mod inherited;
 mod own_logs;
 mod readers;
 

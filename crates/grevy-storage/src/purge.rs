@@ -8,7 +8,7 @@ use crate::log::{LogReader, Step};
 use crate::mark::{self, MarkFound};
 use crate::snapshot::{self, Candidate, Inspected};
 use crate::store::Dirs;
-use crate::{inherited, names};
+use crate::{inherited, names, own_logs};
 use grevy_proto::Zxid;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -87,6 +87,15 @@ pub fn purge(
 ) -> Result<Purged, DiskError> {
     let mut purge = Purge::new(disk, dirs, Order::all_but(keep), before)?;
     purge.run(&mut ReadBack::default())
+}
+
+/// Returns the directory in which a Grevy server has kept the logs for the snapshots in `snapshots`, if its notes tell.
+pub fn logs_for(disk: &dyn Disk, snapshots: &Path) -> Result<Option<PathBuf>, DiskError> {
+    if let Some(logs) = own_logs::read(disk, snapshots)? {
+        return Ok(Some(logs));
+    }
+    let has_mark = matches!(mark::read(disk, snapshots)?, MarkFound::Whole(..));
+    Ok(has_mark.then(|| snapshots.to_owned()))
 }
 
 /// Purges the directories of the server that calls it. Removes nothing before a snapshot of its own

@@ -2,9 +2,11 @@
 
 use clap::Args;
 use grevy_storage::purge::{self, MIN_KEPT};
-use grevy_storage::{Dirs, RealDisk};
+use grevy_storage::{Dirs, Disk as _, RealDisk, names};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf, absolute};
 use std::process::ExitCode;
 
@@ -60,6 +62,15 @@ pub fn run(arguments: &Arguments) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
+    if let Some(other) = other_logs(&order.dirs) {
+        eprintln!(
+            "grevy: the snapshots in {} belong to the logs in {}, not to those in {}; name dataLogDir and dataDir of the same server",
+            order.dirs.snapshots().display(),
+            other.display(),
+            order.dirs.logs().display()
+        );
+        return ExitCode::FAILURE;
+    }
     let word = match is_dry_run {
         true => "Would remove file",
         false => "Removing file",
@@ -78,6 +89,25 @@ pub fn run(arguments: &Arguments) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Returns the logs that belong to the snapshots, if the named logs are another server's. That server may need all of them.
+fn other_logs(dirs: &Dirs) -> Option<PathBuf> {
+    let (snapshots, logs) = (dirs.snapshots(), dirs.logs());
+    let identity = |dir: &Path| fs::metadata(dir).ok().map(|it| (it.dev(), it.ino()));
+    let has_logs = |dir: &Path| {
+        RealDisk
+            .list(dir)
+            .is_ok_and(|all| !names::logs(&all).is_empty())
+    };
+    // A server's note counts only under the path by which that server knows the directory.
+    let paths = [Some(snapshots.clone()), fs::canonicalize(&snapshots).ok()];
+    let mut paths = paths.into_iter().flatten();
+    let own = paths.find_map(|path| purge::logs_for(&RealDisk, &path).ok()?)?;
+    let is_other = ![&own, &snapshots]
+        .iter()
+        .any(|dir| identity(dir) == identity(&logs));
+    (is_other && has_logs(&own)).then_some(own)
 }
 
 /// Parses the arguments. The error has a message if the usage text alone does not explain it.
@@ -113,7 +143,7 @@ fn parse(arguments: &[String], exists: &dyn Fn(&Path) -> bool) -> Result<Order, 
 }
 
 fn announce(word: &str, path: &Path) {
-    let modified = std::fs::metadata(path).and_then(|metadata| metadata.modified());
+    let modified = fs::metadata(path).and_then(|metadata| metadata.modified());
     let modified = modified
         .ok()
         .and_then(|time| Timestamp::try_from(time).ok());

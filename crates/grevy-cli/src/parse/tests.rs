@@ -311,6 +311,19 @@ fn wrong_arguments_have_zookeepers_messages() {
 }
 
 #[test]
+fn other_spellings_mean_the_same() {
+    let command = |line| parse(&words::split(line)).unwrap().command.unwrap();
+    for (other, usual) in [
+        ("rmr /a", "deleteall /a"),
+        ("ls2 /a", "ls -s /a"),
+        ("ls2 /a true", "ls -s -w /a"),
+        ("set -b /a YR==", "set /a a"),
+    ] {
+        assert_eq!(command(other), command(usual));
+    }
+}
+
+#[test]
 fn old_forms_and_help_print_messages() {
     for (line, out, err) in [
         (

@@ -6,10 +6,11 @@ use super::snapshot::{client_path, each_item};
 use crate::exit::{Exit, Failure};
 use crate::output::{self, Output};
 use clap::Args;
-use grevy_proto::path;
+use grevy_proto::{Acl, path};
 use grevy_storage::snapshot::Item;
 use serde_json::json;
 use std::collections::{BTreeMap, HashMap};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
@@ -49,8 +50,8 @@ pub struct Arguments {
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Print {
     len: u64,
-    /// Checksums of the data and of the access control list.
-    sums: [u32; 2],
+    /// A [`hash`] of the data and of the access control list.
+    content: u64,
     owner: i64,
 }
 
@@ -105,13 +106,13 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
 /// Hands a summary of each znode to `take`. Access control lists are compared by content, because
 /// their numbers differ between files.
 fn each_znode(file: &Path, take: &mut dyn FnMut(&str, Print)) -> Result<(), Failure> {
-    let mut lists = HashMap::new();
+    // The open list has the number -1, and is not written down.
+    let mut lists = HashMap::from([(-1, hash(output::acl_text(&[Acl::OPEN])))]);
     each_item(file, &mut |item| {
         match item {
             Item::Session { .. } => {}
             Item::Acl { id, list } => {
-                let sum = crc32fast::hash(output::acl_text(&list).as_bytes());
-                lists.insert(id, sum);
+                lists.insert(id, hash(output::acl_text(&list)));
             }
             Item::Node {
                 path,
@@ -122,10 +123,7 @@ fn each_znode(file: &Path, take: &mut dyn FnMut(&str, Print)) -> Result<(), Fail
                 let data = data.unwrap_or_default();
                 let print = Print {
                     len: data.len() as u64,
-                    sums: [
-                        crc32fast::hash(data),
-                        lists.get(&acl).copied().unwrap_or_default(),
-                    ],
+                    content: hash((data, lists.get(&acl))),
                     owner: stat.ephemeral_owner,
                 };
                 take(client_path(&path), print);
@@ -134,6 +132,11 @@ fn each_znode(file: &Path, take: &mut dyn FnMut(&str, Print)) -> Result<(), Fail
         Ok(())
     })?;
     Ok(())
+}
+
+/// Returns a hash. A checksum would be the same for all data that ends in its own checksum.
+fn hash(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
 }
 
 fn show_znodes(

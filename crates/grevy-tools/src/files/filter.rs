@@ -8,7 +8,7 @@ use grevy_proto::{SessionId, Zxid};
 #[derive(Debug, Clone, Default, Args)]
 pub struct Filter {
     /// Show only this znode and everything below it.
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "PATH", value_parser = subtree)]
     pub path: Option<String>,
     /// Show only transactions from this zxid on; in a snapshot, znodes last changed at or after it.
     #[arg(long, value_name = "ZXID", value_parser = zxid)]
@@ -19,6 +19,12 @@ pub struct Filter {
     /// Show only this session's transactions; in a snapshot, its ephemeral znodes.
     #[arg(long, value_name = "ID", value_parser = session)]
     pub session: Option<SessionId>,
+}
+
+/// Parses the path of a subtree, which may end with a slash.
+fn subtree(text: &str) -> Result<String, &'static str> {
+    let names = text.strip_prefix('/').ok_or("a path must begin with /")?;
+    Ok(format!("/{}", names.trim_end_matches('/')))
 }
 
 /// Parses a zxid: hexadecimal with `0x`, or decimal.

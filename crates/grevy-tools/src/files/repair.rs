@@ -9,7 +9,7 @@ use crate::prompt;
 use clap::Args;
 use grevy_proto::txn::TxnEntry;
 use grevy_proto::{Decode, Zxid};
-use grevy_storage::disk::{RealDisk, pass_on};
+use grevy_storage::disk::{Disk as _, Lock, RealDisk, pass_on};
 use grevy_storage::log::{Flaw, LogReader, Step, checksum};
 use grevy_storage::mark::{self, MarkFound};
 use grevy_storage::names::Name;
@@ -64,7 +64,8 @@ struct Plan {
 
 /// Finds the damage, asks for confirmation, and repairs the log.
 pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> {
-    let changed = last_change(arguments)?;
+    let _lock = keep_servers_out(arguments)?;
+    let changed = last_change(arguments);
     let mut reader = LogReader::open(&RealDisk, &arguments.file)?;
     let plan = plan(&mut reader, out)?;
     if plan
@@ -91,32 +92,30 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
     if !arguments.yes && !prompt::confirm("Make these repairs?")? {
         return Ok(Exit::Finding);
     }
-    if last_change(arguments)? != changed {
-        return Err(Failure::usage(format!(
-            "{} has changed meanwhile, so nothing was repaired; stop the server, and run this again",
-            arguments.file.display()
-        )));
-    }
-    let repaired = apply(arguments, &plan)?;
+    let repaired = apply(arguments, &plan, changed)?;
     writeln!(out, "wrote {}", repaired.display())?;
     Ok(Exit::Done)
 }
 
-/// Returns when a log has last changed that is to be repaired in place. Fails if a server uses the log, because the cut
-/// would remove all that the server appends.
-fn last_change(arguments: &Arguments) -> Result<Option<SystemTime>, Failure> {
+/// Keeps servers away from a log that is to be repaired in place. The cut would remove all that a server appends.
+fn keep_servers_out(arguments: &Arguments) -> Result<Option<Lock>, Failure> {
     let log = fs::canonicalize(&arguments.file).ok();
     let Some(log) = log.filter(|_| arguments.in_place && !arguments.dry_run) else {
         return Ok(None);
     };
     let dir = log.parent().unwrap_or(&log);
-    if matches!(RealDisk.holder(dir), Ok(Some(_))) {
-        return Err(Failure::usage(format!(
+    RealDisk.keep_servers_out(dir)?.map(Some).map_err(|_| {
+        Failure::usage(format!(
             "a server is using {}; stop the server before you repair its log in place",
             dir.display()
-        )));
-    }
-    Ok(fs::metadata(&log).and_then(|it| it.modified()).ok())
+        ))
+    })
+}
+
+/// Returns when a log that is to be repaired in place has last changed. Java servers take no lock.
+fn last_change(arguments: &Arguments) -> Option<SystemTime> {
+    let changed = fs::metadata(&arguments.file).and_then(|it| it.modified());
+    changed.ok().filter(|_| arguments.in_place)
 }
 
 fn plan(reader: &mut LogReader, out: &mut dyn Write) -> Result<Plan, Failure> {
@@ -197,13 +196,24 @@ fn warn_of_loss(
                  transactions would be lost, and a Grevy server starts from the repaired log only \
                  with grevy.cutUnmarkedTail=true"
             )?;
+            if !arguments.in_place {
+                writeln!(
+                    out,
+                    "warning: a repaired copy lacks them too, and a server may start from the copy without \
+                     that setting; prefer --in-place"
+                )?;
+            }
         }
     }
     Ok(())
 }
 
-/// Writes the repaired log and returns its path.
-fn apply(arguments: &Arguments, plan: &Plan) -> Result<PathBuf, Failure> {
+/// Writes the repaired log and returns its path. `changed`: the log's last change before the plan was made.
+fn apply(
+    arguments: &Arguments,
+    plan: &Plan,
+    changed: Option<SystemTime>,
+) -> Result<PathBuf, Failure> {
     let source = &arguments.file;
     let (copy, repaired) = match (&arguments.to, arguments.in_place) {
         // The file stays the same one, because servers tell it from a copy.
@@ -224,6 +234,16 @@ fn apply(arguments: &Arguments, plan: &Plan) -> Result<PathBuf, Failure> {
         }));
     }
     write_copy(source, &copy).map_err(|error| Failure::file(&copy, "write", &error))?;
+    let dir = copy.parent().filter(|dir| *dir != Path::new(""));
+    RealDisk.sync_dir(dir.unwrap_or(Path::new(".")))?;
+    if last_change(arguments) != changed {
+        // Best effort: the copy would be in the way of the next attempt.
+        let _ = fs::remove_file(&copy);
+        return Err(Failure::usage(format!(
+            "{} has changed meanwhile, so nothing was repaired; stop the server, and run this again",
+            source.display()
+        )));
+    }
     mend(&repaired, plan).map_err(|error| Failure::file(&repaired, "write", &error))?;
     Ok(repaired)
 }

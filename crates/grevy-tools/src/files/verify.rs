@@ -12,10 +12,10 @@ use grevy_storage::names::Name;
 use grevy_storage::recovery::{Note, Start};
 use grevy_storage::snapshot::{self, DigestValue, SnapshotError};
 use grevy_storage::{
-    Compression, Dirs, Disk, OpenOptions, RealDisk, Recover, Recovered, RecoveryError,
+    Compression, Dirs, Disk, OpenOptions, RealDisk, Recover, Recovered, RecoveryError, inherited,
 };
 use serde_json::json;
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -98,26 +98,14 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
         let mut longest = 0;
         let file = dirs.snapshots().join(&candidate.name);
         let zxid = Some(candidate.zxid);
-        let finding = check_snapshot(file, zxid, candidate.compression, &mut longest)?;
-        let file = finding.file.clone();
+        let checked = check_snapshot(file.clone(), zxid, candidate.compression, &mut longest);
+        let Some(finding) = unless_purged(&file, checked)? else {
+            continue;
+        };
         add(&mut findings, finding);
         findings.extend(judge_length(&file, None, "data", longest));
     }
-    let mut last = None;
-    for (_, path) in super::logs(&dirs.logs())? {
-        // A server that starts leaves it alone, and what follows it has no connection with it.
-        if recovered
-            .as_ref()
-            .is_ok_and(|found| is_left_alone(found, &path))
-        {
-            continue;
-        }
-        let mut longest = (0, 0);
-        let finding = check_log(&path, &mut last, &mut longest)?;
-        add(&mut findings, finding);
-        let (offset, len) = longest;
-        findings.extend(judge_length(&path, Some(offset), "a transaction", len));
-    }
+    check_logs(&dirs, recovered.as_ref().ok(), &mut findings)?;
     let sound = findings
         .iter()
         .all(|finding| finding.level != Level::Damaged);
@@ -126,6 +114,51 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
     }
     write_verdict(arguments, sound, recovered.as_ref().ok(), out)?;
     Ok(if sound { Exit::Done } else { Exit::Finding })
+}
+
+/// Checks all logs, and that each one continues the one before.
+fn check_logs(
+    dirs: &Dirs,
+    recovered: Option<&Recovered>,
+    findings: &mut Vec<Finding>,
+) -> Result<(), Failure> {
+    let inherited = inherited::read(&RealDisk, &dirs.snapshots())?;
+    let snapshots = snapshot::candidates(&RealDisk.list(&dirs.snapshots())?);
+    let own = snapshots
+        .iter()
+        .map(|it| it.zxid)
+        .filter(|zxid| Some(*zxid) > inherited);
+    let oldest_own = own.min();
+    let (mut before, mut was_inherited) = (None, false);
+    for (first, path) in super::logs(&dirs.logs())? {
+        // A server that starts leaves it alone, and what follows it has no connection with it.
+        if recovered.is_some_and(|found| is_left_alone(found, &path)) {
+            continue;
+        }
+        let is_inherited = Some(first) <= inherited;
+        // A server keeps the logs that it took over, and purges its own once none of its snapshots needs them.
+        let may_be_purged = was_inherited && !is_inherited && oldest_own >= Some(first);
+        let last = before
+            .take()
+            .filter(|last| !may_be_purged || *last >= first);
+        was_inherited = is_inherited;
+        let Some(log) = unless_purged(&path, check_growing_log(&path, last))? else {
+            continue;
+        };
+        before = log.last.filter(|_| log.finding.level == Level::Sound);
+        add(findings, log.finding);
+        let (offset, len) = log.longest;
+        findings.extend(judge_length(&path, Some(offset), "a transaction", len));
+    }
+    Ok(())
+}
+
+/// Drops the failure to read a file that a server has deleted meanwhile.
+fn unless_purged<T>(file: &Path, checked: Result<T, Failure>) -> Result<Option<T>, Failure> {
+    match file.symlink_metadata() {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        _ => checked.map(Some),
+    }
 }
 
 /// Checks one file, wherever it lies.
@@ -138,16 +171,16 @@ fn check_single(arguments: &Arguments, kind: Kind, out: &mut dyn Write) -> Resul
     };
     let mut finding = match kind {
         Kind::Snapshot(compression) => check_snapshot(file, zxid, compression, &mut 0)?,
-        Kind::Log => check_log(&file, &mut None, &mut (0, 0))?,
+        Kind::Log => check_growing_log(&file, None)?.finding,
     };
     // A server has others, but nothing takes the place of this file.
-    if finding.level != Level::Sound {
+    if finding.level == Level::Note && matches!(kind, Kind::Snapshot(_)) {
         finding.level = Level::Damaged;
     }
     finding.write(arguments.output.is_json(), out)?;
     Ok(match finding.level {
-        Level::Sound => Exit::Done,
-        _ => Exit::Finding,
+        Level::Sound | Level::Note => Exit::Done,
+        Level::Damaged => Exit::Finding,
     })
 }
 
@@ -313,6 +346,41 @@ fn judge_length(file: &Path, offset: Option<u64>, what: &str, len: usize) -> Opt
              jute.maxbuffer.extrasize is at least that (default: {MAX_ENTRY})"
         ),
     })
+}
+
+/// The result of reading a log.
+struct CheckedLog {
+    finding: Finding,
+    /// The last transaction, in this log or before it.
+    last: Option<Zxid>,
+    /// The offset and length of the longest transaction.
+    longest: (u64, usize),
+}
+
+/// Checks a log to which a server may append. A record that is being written looks damaged only once.
+fn check_growing_log(file: &Path, before: Option<Zxid>) -> Result<CheckedLog, Failure> {
+    let mut earlier = None;
+    loop {
+        let (mut last, mut longest) = (before, (0, 0));
+        let finding = check_log(file, &mut last, &mut longest)?;
+        let finding = match (earlier, finding.offset) {
+            (None, Some(offset)) => {
+                earlier = Some(offset);
+                continue;
+            }
+            (Some(earlier), Some(offset)) if offset > earlier => Finding {
+                level: Level::Note,
+                what: "sound up to here, where a server is writing".to_owned(),
+                ..finding
+            },
+            _ => finding,
+        };
+        return Ok(CheckedLog {
+            finding,
+            last,
+            longest,
+        });
+    }
 }
 
 /// Checks a log. `last` is the last transaction of the earlier logs, which this log must continue.

@@ -68,6 +68,15 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
     interrupt::listen_for(hints.go_on)?;
     let client = &connection.client;
     let records = read(client, from, to, arguments.recursive)?;
+    // Parents come first, so a copy that reaches into the original begins at its top.
+    if arguments.existing == Existing::Overwrite
+        && records.iter().skip(1).any(|it| it.path == *from)
+    {
+        let inner = moved(from, to, from)?;
+        return Err(Failure::usage(format!(
+            "{from} would be overwritten by {inner}; copy it to another place first"
+        )));
+    }
     let mut planned = Plan::on(arguments.target.route());
     match arguments.parents {
         true => plan_parents(client, to, &mut planned)?,

@@ -30,10 +30,11 @@ Examples:
   grevy mv /app/confg /app/config --dry-run
 
 Moves the znode and everything below it in one transaction: other clients see the subtree at the old
-path or at the new one. Nothing is moved if another client changes the subtree in the meantime. A
-subtree that does not fit into one request (about 900 KiB) is refused: use cp -r, then rm -r.
-Quotas in the subtree move with it. Versions and times start anew; sequence numbers continue.
-Ephemeral znodes cannot be moved.")]
+path or at the new one. Nothing is moved if another client sets data, or adds or deletes a znode, in
+the meantime. A new access control list, or a znode that is deleted and created again, can be missed:
+stop such clients first. A subtree that does not fit into one request (about 900 KiB) is refused: use
+cp -r, then rm -r. Quotas in the subtree move with it, unless --server has a chroot. Versions and times
+start anew; sequence numbers continue. Ephemeral znodes cannot be moved.")]
 pub struct Arguments {
     /// The znode to move, with everything below it.
     #[arg(value_parser = znode_path)]

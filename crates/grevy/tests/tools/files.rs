@@ -32,6 +32,16 @@ fn text(path: &Path) -> &str {
     path.to_str().expect("paths of tests are text")
 }
 
+/// Returns the zxids in the names of the files that begin with `prefix`, in ascending order.
+fn zxids(data: &Path, prefix: &str) -> Vec<u64> {
+    let files = fs::read_dir(data.join("version-2")).unwrap();
+    let names = files.map(|file| file.unwrap().file_name().into_string().unwrap());
+    let zxid = |name: String| u64::from_str_radix(name.strip_prefix(prefix)?, 16).ok();
+    let mut zxids: Vec<u64> = names.filter_map(zxid).collect();
+    zxids.sort_unstable();
+    zxids
+}
+
 /// Returns the offset of `text` in a log.
 fn offset_of(log: &Path, text: &str) -> usize {
     let content = fs::read(log).unwrap();
@@ -368,4 +378,67 @@ fn snapshots_are_compared() {
         "100",
     ];
     assert_eq!(run(&few).0, 0);
+}
+
+/// A server purges its own logs, and keeps the older ones that it took over.
+#[test]
+fn a_gap_between_logs_is_damage_unless_it_follows_those_of_a_java_server() {
+    let data = used("verify-gap");
+    fs::write(data.join("version-2/grevy.inherited"), "0x10\n").unwrap();
+    let server = TestServer::start(data.parent().unwrap().to_owned(), "snapCount=4\n");
+    let end = Instant::now() + PATIENCE;
+    while zxids(&data, "log.")
+        .get(1)
+        .is_none_or(|first| *first < 0x30)
+    {
+        assert!(Instant::now() < end, "no log is purged");
+        server.ok(&["create", "/n-", "--sequential"]);
+    }
+    server.stop();
+    let (code, out, _) = run(&["verify", text(&data)]);
+    assert_eq!(code, 0, "{out}");
+    let logs = zxids(&data, "log.");
+    for first in &logs[1..logs.len() - 1] {
+        fs::remove_file(data.join(format!("version-2/log.{first:x}"))).unwrap();
+    }
+    let (code, out, _) = run(&["verify", text(&data)]);
+    assert!(code == 1 && out.contains("are missing"), "{out}");
+}
+
+#[test]
+fn a_path_to_show_may_end_with_a_slash_and_must_begin_with_one() {
+    let data = used("slashes");
+    let show = |path| run(&["inspect", "log", text(&data), "--path", path]);
+    assert!(show("/a").1.contains("/a/b"));
+    assert_eq!(show("/a/"), show("/a"));
+    assert_eq!(show("a").0, 2);
+}
+
+#[test]
+fn snapshots_differ_by_data_with_equal_checksums_and_not_by_numbers_of_equal_lists() {
+    let snapshot = |name: &str, change: &[&str], data: &[u8]| {
+        let server = TestServer::start(directory(name), "snapCount=2\n");
+        let file = server.directory.join("value");
+        fs::write(&file, data).unwrap();
+        server.ok(&["create", "/a", "--file", text(&file)]);
+        server.ok(change);
+        let newest = || {
+            zxids(&server.data(), "snapshot.")
+                .pop()
+                .filter(|zxid| *zxid > 6)
+        };
+        let end = Instant::now() + PATIENCE;
+        while newest().is_none() {
+            assert!(Instant::now() < end, "no snapshot is taken");
+            server.ok(&["stat", "/a"]);
+        }
+        let name = format!("data/version-2/snapshot.{:x}", newest().unwrap());
+        server.stop().join(name)
+    };
+    // Each value ends in its CRC-32.
+    let a = snapshot("equal-a", &["stat", "/"], b"1\xb7\xef\xdc\x83");
+    let open = ["setAcl", "/", "world:anyone:cdrwa"];
+    let b = snapshot("equal-b", &open, b"2\x0d\xbe\xd5\x1a");
+    let (_, out, _) = run(&["inspect", "compare", text(&a), text(&b), "--znodes"]);
+    assert_eq!(out, "~ /a +0 bytes\n");
 }

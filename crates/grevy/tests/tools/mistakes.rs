@@ -60,6 +60,44 @@ fn deleteall_of_the_root_deletes_nothing() {
 }
 
 #[test]
+fn a_copy_does_not_overwrite_its_original() {
+    let server = TestServer::new("mistakes-copy");
+    server.ok(&["create", "/a/b", "x", "--parents"]);
+    let copy = ["cp", "-r", "/a/b", "/a", "--existing", "overwrite"];
+    server.ok(&copy);
+    server.ok(&["create", "/a/b/b", "inner"]);
+    let (code, _, err) = server.run(&copy);
+    assert!(code == 2 && err.contains("overwritten by /a/b/b"), "{err}");
+    assert_eq!(server.ok(&["get", "/a/b"]), "x");
+}
+
+#[test]
+fn logs_are_not_purged_by_the_snapshots_of_another_server() {
+    let used = |name: &str, is_apart: bool| {
+        let directory = directory(name);
+        let log = directory.join(if is_apart { "log" } else { "data" });
+        let server = TestServer::start(directory, &format!("dataLogDir={}\n", log.display()));
+        server.ok(&["create", "/a"]);
+        [log, server.stop().join("data")]
+    };
+    let purge = |log: &Path, data: &Path| {
+        let [log, data] = [log, data].map(|dir| dir.to_str().unwrap());
+        finish(grevy(&["purge", log, data, "-n", "3"]))
+    };
+    let [log, data] = used("mistakes-own-logs", true);
+    assert_eq!(purge(&log.join("../log"), &data).0, 0);
+    assert_eq!(purge(&data, &data).0, 0);
+    for is_apart in [true, false] {
+        let [its_log, other] = used("mistakes-other-logs", is_apart);
+        let (code, _, err) = purge(&log, &other.join("../data"));
+        assert!(
+            code == 1 && err.contains(its_log.to_str().unwrap()),
+            "{err}"
+        );
+    }
+}
+
+#[test]
 fn an_original_is_not_mirrored_into_itself() {
     let server = TestServer::new("mistakes-mirror");
     server.ok(&["create", "/a/b", "x", "--parents"]);
@@ -239,4 +277,17 @@ fn scripts_for_zkcli_may_be_in_utf16() {
     assert!(done.status.success(), "{done:?}");
     assert_eq!(server.ok(&["get", "/a"]), "ä");
     server.ok(&["get", "/b"]);
+}
+
+#[test]
+fn zkcli_deletes_a_chroot_that_looks_like_a_whole_tree() {
+    let server = TestServer::new("zkcli-chroot");
+    server.ok(&["create", "/copy/zookeeper/config", "--parents"]);
+    let chroot = format!("{}/copy", server.address);
+    let (code, _, err) = finish(grevy(&["zkcli", "-server", &chroot, "deleteall", "/"]));
+    assert_eq!(
+        (code, server.ok(&["ls", "/"]).as_str()),
+        (0, "zookeeper\n"),
+        "{err}"
+    );
 }

@@ -1,6 +1,6 @@
 //! Tests that quotas stay with the subtrees that they limit.
 
-use crate::test_server::TestServer;
+use crate::test_server::{TestServer, finish, grevy};
 
 #[test]
 fn quotas_move_with_their_subtrees() {
@@ -35,4 +35,24 @@ fn quotas_are_not_moved_below_others() {
     let (code, _, err) = server.run(&["mv", "/a", "/b/a"]);
     assert!(code == 4 && err.contains("but /b has one already"), "{err}");
     assert_eq!(server.run(&["stat", "/a"]).0, 0);
+}
+
+#[test]
+fn half_a_quota_is_completed_by_the_next_attempt() {
+    let server = TestServer::new("quota-half");
+    server.ok(&["create", "/a"]);
+    let set = ["quota", "set", "/a", "--znodes", "7"];
+    server.ok(&set);
+    let whole = server.ok(&["quota", "list", "/a"]);
+    let stats = "/zookeeper/quota/a/zookeeper_stats";
+    let deleted = finish(grevy(&[
+        "zkcli",
+        "-server",
+        &server.address,
+        "delete",
+        stats,
+    ]));
+    assert_eq!(deleted.0, 0);
+    server.ok(&set);
+    assert_eq!(server.ok(&["quota", "list", "/a"]), whole);
 }

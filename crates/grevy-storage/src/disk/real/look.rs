@@ -1,7 +1,7 @@
 //! Looks at directories without changing anything there.
 
 use super::{LOCK_FILE, RealDisk, is_unsupported};
-use crate::disk::{DiskError, DiskOp};
+use crate::disk::{DiskError, DiskOp, Lock};
 use rustix::fs::{Access, access};
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -11,6 +11,12 @@ impl RealDisk {
     /// Returns the id of the process that holds `dir` ([`Disk::lock`](crate::Disk::lock)), or an
     /// empty text if the id is not known. `None`: nobody holds it.
     pub fn holder(&self, dir: &Path) -> Result<Option<String>, DiskError> {
+        Ok(self.keep_servers_out(dir)?.err())
+    }
+
+    /// Keeps servers from taking `dir` until the lock is dropped, or returns its [holder](Self::holder).
+    /// Creates no file, so a directory that no server has ever taken stays open.
+    pub fn keep_servers_out(&self, dir: &Path) -> Result<Result<Lock, String>, DiskError> {
         let path = dir.join(LOCK_FILE);
         let fail = |cause| DiskError::new(DiskOp::Lock, dir, cause);
         let file = match fs::File::open(&path) {
@@ -18,18 +24,19 @@ impl RealDisk {
             Err(cause)
                 if matches!(cause.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) =>
             {
-                return Ok(None);
+                return Ok(Ok(Lock::unsupported()));
             }
             Err(cause) => return Err(fail(cause)),
         };
-        // The lock ends with this function.
         match file.try_lock_shared() {
-            Ok(()) => Ok(None),
+            Ok(()) => Ok(Ok(Lock::new(file))),
             Err(fs::TryLockError::WouldBlock) => {
                 let holder = fs::read_to_string(&path).unwrap_or_default();
-                Ok(Some(holder.trim().to_owned()))
+                Ok(Err(holder.trim().to_owned()))
             }
-            Err(fs::TryLockError::Error(cause)) if is_unsupported(&cause) => Ok(None),
+            Err(fs::TryLockError::Error(cause)) if is_unsupported(&cause) => {
+                Ok(Ok(Lock::unsupported()))
+            }
             Err(fs::TryLockError::Error(cause)) => Err(fail(cause)),
         }
     }
@@ -75,6 +82,8 @@ mod tests {
         assert_eq!(holder, Some(std::process::id().to_string()));
         drop(lock);
         assert_eq!(RealDisk.holder(&dir).expect("readable"), None);
+        let kept = RealDisk.keep_servers_out(&dir).expect("readable");
+        assert!(kept.is_ok() && RealDisk.lock(&dir).is_err());
         let missing = dir.join("a/b");
         assert!(RealDisk.check_access(&missing, true).is_ok());
         assert!(
