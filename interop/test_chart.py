@@ -61,6 +61,14 @@ def test_the_values_of_other_charts_reach_the_pods():
     assert [claim["metadata"]["name"] for claim in spec["volumeClaimTemplates"]] == ["data", "data-log"]
 
 
+def test_jobs_can_run_where_the_servers_run():
+    """A job that finds no node or exceeds a quota blocks every rollback."""
+    objects = render("nodeSelector.pool=zk,tolerations[0].key=zk,jobResources.requests.cpu=10m")
+    jobs = [found["spec"]["template"]["spec"] for found in objects if found["kind"] == "Job"]
+    placed = [(job["nodeSelector"], job["tolerations"], job["containers"][0]["resources"]) for job in jobs]
+    assert placed == 2 * [({"pool": "zk"}, [{"key": "zk"}], {"requests": {"cpu": "10m"}})]
+
+
 TEMPLATES = """
 auth:
   client: {enabled: true, existingSecret: "{{ .Release.Name }}-sasl"}

@@ -1,5 +1,6 @@
 """Metrics for Prometheus: its own tool reads them, and they have the names and labels of the Java server's."""
 
+import json
 import re
 import shutil
 import subprocess
@@ -36,6 +37,22 @@ def promtool() -> Path:
             pytest.skip("promtool is not installed, and Debian's package cannot be fetched")
         subprocess.run(["dpkg", "-x", packages[0], folder], check=True)
     return tool
+
+
+def test_the_leader_of_another_namespace_silences_no_alert(promtool: Path, tmp_path: Path) -> None:
+    series = [("quorum_size", "staging"), ("leader_uptime", "staging"), ("quorum_size", "production")]
+    alert = 'ALERTS{alertname="ZooKeeperNoLeader", alertstate="firing", job="zookeeper", namespace="production", severity="critical"}'
+    case = {
+        "interval": "1m",
+        "input_series": [
+            {"series": f'{name}{{job="zookeeper", namespace="{place}"}}', "values": "3x5"} for name, place in series
+        ],
+        "promql_expr_test": [{"expr": "ALERTS", "eval_time": "5m", "exp_samples": [{"labels": alert, "value": 1}]}],
+    }
+    file = tmp_path / "test.yml"
+    file.write_text(json.dumps({"rule_files": [str(REPOSITORY / "monitoring/alerts.yml")], "tests": [case]}))
+    done = subprocess.run([promtool, "test", "rules", file], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
 def test_alerts_are_valid(promtool: Path) -> None:

@@ -30,11 +30,37 @@ def test_the_package_leaves_data_whose_configuration_it_does_not_know(tmp_path):
     assert not (tmp_path / "var/lib/grevy").exists()
 
 
+def test_bitnamis_snapshots_are_found_for_logs_in_datalog_without_its_variables(tmp_path):
+    files = {"bitnami/zookeeper/data/version-2/snapshot.0": "", "datalog/version-2/log.1": "", "conf/x": ""}
+    packaged(tmp_path, files, "image/entrypoint", "true", ZOO_CFG_EXTRA="a=b")
+    folders = f"dataDir={tmp_path}/bitnami/zookeeper/data\ndataLogDir={tmp_path}/datalog\n"
+    assert (tmp_path / "conf/zoo.cfg").read_text().startswith(folders)
+
+
 def test_bitnamis_logs_may_be_in_datalog(tmp_path):
     conf = "opt/bitnami/zookeeper/conf"
     files = {"bitnami/zookeeper/data/version-2/snapshot.0": "", "datalog/version-2/log.1": "", f"{conf}/x": ""}
     packaged(tmp_path, files, "image/entrypoint", "true", ZOO_SERVER_ID="1")
     assert f"dataLogDir={tmp_path}/datalog\n" in (tmp_path / conf / "zoo.cfg").read_text()
+
+
+@pytest.mark.parametrize(
+    "data, variables, line",
+    [
+        ("bitnami/zookeeper/data", "ZOO_SERVER_ID=1 ZOO_SERVERS=a:1:2,b:1:2 ZOOKEEPER_CLIENT_PORT=3", "server.2=b:1:2"),
+        ("bitnami/zookeeper/data", "ALLOW_ANONYMOUS_LOGIN=yes ZOO_CFG_EXTRA=a=b", "clientPort=2181"),
+        ("bitnami/zookeeper/data", "ALLOW_ANONYMOUS_LOGIN=yes ZOO_SERVERS=server.1=a:1:2", "\nserver.1=a:1:2"),
+        ("var/lib/zookeeper/data", "ZOOKEEPER_CLIENT_PORT=3 ZOO_SERVERS=server.1=a:1:2", "server.1=a:1:2"),
+        ("var/lib/zookeeper/data", "ZOOKEEPER_CLIENT_PORT=3 ZOO_CFG_EXTRA=a=b", "clientPort=3"),
+        ("var/lib/zookeeper/data", "ZOO_MY_ID=1", "tickTime=2000"),
+    ],
+)
+def test_data_of_other_images_is_found_whichever_variables_are_set(tmp_path, data, variables, line):
+    files = {f"{folder}/x": "" for folder in ["conf", "etc/kafka", "opt/bitnami/zookeeper/conf", f"{data}/version-2"]}
+    packaged(tmp_path, files, "image/entrypoint", "true", **dict(it.split("=", 1) for it in variables.split()))
+    configurations = [*tmp_path.rglob("zoo.cfg"), *tmp_path.rglob("zookeeper.properties")]
+    (written,) = {it.read_text() for it in configurations}
+    assert f"dataDir={tmp_path}/{data}\n" in written and line in written
 
 
 def test_the_image_runs_a_users_run_sh(tmp_path):
@@ -53,14 +79,15 @@ def test_the_unit_takes_the_defaults_of_debian(tmp_path):
     assert "start-foreground /my/a.cfg " in told and "-Da=1" in told
 
 
-def pod(root, grevy: str, name: str = "zk-1", curl: str = "") -> str:
-    """Runs a pod without data. `grevy` and `curl` are the scripts of these programs' stand-ins."""
+def pod(root, grevy: str, name: str = "zk-1", curl: str = "", nc: str = "exit 1") -> str:
+    """Runs a pod without data. `grevy`, `curl` and `nc` are the scripts of these programs' stand-ins."""
     programs = "usr/share/zookeeper/bin"
     files = {
         "tmp/replicas": "3",
         f"{programs}/hostname": f"#!/bin/sh\necho {name}\n",
         f"{programs}/getent": "#!/bin/sh\necho 127.0.0.1 STREAM\n",
         f"{programs}/curl": f"#!/bin/sh\n{curl}\n",
+        f"{programs}/nc": f"#!/bin/sh\n{nc}\n",
         f"{programs}/grevy": f"#!/bin/sh\n{grevy}\n",
     }
     replicas = f"{root}/tmp/replicas"
@@ -92,6 +119,18 @@ def test_the_first_pod_looks_for_data_at_short_intervals_until_it_sees_some(tmp_
         exit 6"""
     pod(tmp_path, grevy, name="zk-0", curl=f"""echo '"last_zxid": "{shown}"'""")
     assert [int(it) for it in (tmp_path / "tmp/timeouts").read_text().split()] == expected
+
+
+@pytest.mark.parametrize(
+    "curl, nc, expected",
+    [("exit 7", '[ "$5" = 3888 ]', True), ("exit 7", "exit 1", False), ("exit 56", "exit 0", False)],
+    ids=["loads", "waits", "waits behind a proxy"],
+)
+def test_the_first_pod_takes_a_server_that_is_still_loading_for_one_with_data(tmp_path, curl, nc, expected):
+    grevy = """[ "$1" = members ] || exit 0
+        [ -e /tmp/asked ] || { touch /tmp/asked; exit 6; }
+        echo 'server.1=zk-0.peers:1:2:participant;3'"""
+    assert ("has the data of an ensemble" in pod(tmp_path, grevy, name="zk-0", curl=curl, nc=nc)) == expected
 
 
 def test_a_pod_that_waits_for_an_ensemble_stops_at_once(tmp_path):

@@ -310,6 +310,15 @@ def test_the_debian_package_does_not_guess_which_configuration_was_in_use(contai
 
 
 @needs_root
+def test_the_way_back_gives_zookeeper_the_configuration(container, packages):
+    made, _ = container(arguments=["sleep", "600"], volumes={"/packages": packages})
+    run_in(made, "dpkg -i grevy.deb")
+    told = run_in(made, "dpkg --remove grevy; dpkg -i --force-depends adduser*.deb zookeeper*.deb")
+    run_in(made, told.split("run: ")[1].splitlines()[0])
+    assert run_in(made, "grep ^dataDir /etc/zookeeper/conf/zoo.cfg") == "dataDir=/var/lib/grevy\n"
+
+
+@needs_root
 def test_the_debian_package_takes_over_what_is_there(container, packages, tmp_path):
     """Debian's own package is replaced, and purged later. Its configuration and data live on."""
     place = tmp_path / "notify"

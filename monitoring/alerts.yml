@@ -12,7 +12,7 @@ groups:
           description: Start the server, or look at its log. The ensemble stops if it loses its majority.
 
       - alert: ZooKeeperNoLeader
-        expr: count by (job) (quorum_size) unless count by (job) (leader_uptime)
+        expr: count by (job, namespace) (quorum_size) unless count by (job, namespace) (leader_uptime)
         for: 1m
         labels: {severity: critical}
         annotations:

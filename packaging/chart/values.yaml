@@ -123,6 +123,8 @@ lifecycleHooks: {}
 terminationGracePeriodSeconds: 120
 
 resources: {}
+# For the short jobs that take votes away before the number of pods falls. A ResourceQuota may demand these.
+jobResources: {}
 podSecurityContext:
   enabled: true
   fsGroup: 1001

@@ -22,6 +22,12 @@ spec:
       restartPolicy: Never
       automountServiceAccountToken: false
       {{- include "grevy.pullSecrets" . | nindent 6 }}
+      {{- range $key := list "nodeSelector" "tolerations" }}
+      {{- with index $root.Values $key }}
+      {{ $key }}:
+        {{- tpl (toYaml .) $root | nindent 8 }}
+      {{- end }}
+      {{- end }}
       {{- if .Values.podSecurityContext.enabled }}
       securityContext:
         {{- omit .Values.podSecurityContext "enabled" | toYaml | nindent 8 }}
@@ -33,6 +39,10 @@ spec:
           {{- if .Values.containerSecurityContext.enabled }}
           securityContext:
             {{- omit .Values.containerSecurityContext "enabled" | toYaml | nindent 12 }}
+          {{- end }}
+          {{- with .Values.jobResources }}
+          resources:
+            {{- tpl (toYaml .) $root | nindent 12 }}
           {{- end }}
           command:
             {{- concat (list "/opt/grevy/libexec/shrink" (toString .Values.replicaCount)) (slice $ 3) | toYaml | nindent 12 }}
