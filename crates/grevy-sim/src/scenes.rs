@@ -55,7 +55,9 @@ pub use removal::{
 };
 pub use restless::{Unrest, restless_clients};
 pub use restore::{Failing, restored_amid_faults, restored_while_running};
-pub use restored::{RestoredFrom, all_restored, backup_and_down, restored_and_down};
+pub use restored::{
+    RestoredFrom, all_restored, backup_and_down, heavy_server_restored, restored_and_down,
+};
 pub use room::full_together;
 pub use routes::{Sessions, changing_masters};
 pub use sessions::{Deafness, deaf_servers};

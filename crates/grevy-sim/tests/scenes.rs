@@ -5,15 +5,15 @@ use grevy_sim::scenes::{
     Trouble, Unrest, WithoutVote, all_restored, backup_and_down, bare_quorum, change_broken_off,
     change_half_heard, change_interrupted, changing_masters, counter_runs_out, deaf_servers,
     doubtful_voter, dying_clients, emptied_after_growth, emptied_and_down,
-    emptied_beside_strange_data, frozen_before_newleader, full_together, heir_that_stands_still,
-    held_lock, interrupted_elections, java_learners, lagging, lagging_and_damaged, leader_cut_off,
-    leader_removed, lost_for_good, lost_server_returns, member_ran_alone, missed_change,
-    one_becomes_three, partial_partition, passing_data, promoted_behind_follower, restless_clients,
-    restored_amid_faults, restored_and_down, restored_heir, restored_while_running,
-    rolling_restart, short_reigns, short_reigns_in_turmoil, stranded_clients,
-    stranded_clients_with, turmoil, two_emptied, two_voters_changed_at_once, unknown_epoch,
-    unknown_epoch_after_restart, unreachable_heir, vote_given_back, voters_changed_by_files,
-    with_other_data, wrong_data,
+    emptied_beside_strange_data, frozen_before_newleader, full_together, heavy_server_restored,
+    heir_that_stands_still, held_lock, interrupted_elections, java_learners, lagging,
+    lagging_and_damaged, leader_cut_off, leader_removed, lost_for_good, lost_server_returns,
+    member_ran_alone, missed_change, one_becomes_three, partial_partition, passing_data,
+    promoted_behind_follower, restless_clients, restored_amid_faults, restored_and_down,
+    restored_heir, restored_while_running, rolling_restart, short_reigns, short_reigns_in_turmoil,
+    stranded_clients, stranded_clients_with, turmoil, two_emptied, two_voters_changed_at_once,
+    unknown_epoch, unknown_epoch_after_restart, unreachable_heir, vote_given_back,
+    voters_changed_by_files, with_other_data, wrong_data,
 };
 use grevy_sim::{Bug, Outcome};
 use std::time::Duration;
@@ -732,6 +732,11 @@ fn two_voters_change_by_files_without_a_second_leader() {
     // With 12 and 15, two of the three remaining voters have missed an epoch. With 234, both sides elect at once.
     let seeds = [12, 14, 15, 19, 20, 21, 234];
     passes_and_finds(two_voters_changed_at_once, &seeds, Bug::OverlooksRivals);
+}
+
+#[test]
+fn a_restored_server_that_is_a_quorum_by_its_weight_waits_for_the_others() {
+    passes_and_finds(heavy_server_restored, &[1, 2, 3], Bug::VotesWithoutHistory);
 }
 
 #[test]

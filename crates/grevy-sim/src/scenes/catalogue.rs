@@ -64,6 +64,7 @@ const ALL: &[Entry] = &[
     ("emptied_and_down", |seed| emptied_and_down(seed, None)),
     ("frozen_before_newleader", frozen_before_newleader),
     ("full_together", |seed| full_together(seed, None)),
+    ("heavy_server_restored", |seed| heavy_server_restored(seed, None)),
     ("heir_that_stands_still", heir_that_stands_still),
     ("held_lock", held_lock),
     ("interrupted_elections/cut_off", |seed| interrupted_elections(seed, Outage::CutOff)),

@@ -1,11 +1,13 @@
 //! Scenes of servers that are restored from copies, which may lack what the originals acknowledged.
 
-use super::growth::{await_service, end_without_third};
-use super::{options, restart, stop};
+use super::growth::{await_service, end_without_third, leader};
+use super::{options, restart, shuffled, stop};
+use crate::ensemble::Ensemble;
 use crate::planted::Bug;
 use crate::run::{Outcome, play};
 use crate::world::World;
 use grevy_storage::testing::MemDisk;
+use grevy_zab::{EnsembleMembers, Memberships};
 use std::time::Duration;
 
 const WHOLE: usize = 0;
@@ -71,6 +73,38 @@ pub fn backup_and_down(seed: u64, bug: Option<Bug>) -> Outcome {
             }
         }
         world.servers[RESTORED].disk = copy;
+    })
+}
+
+/// A server that is a quorum by its weight is restored from an old copy, and starts first. It waits for
+/// the others, which have all writes. With the bug, it leads.
+pub fn heavy_server_restored(seed: u64, bug: Option<Bug>) -> Outcome {
+    play(options(seed, bug), |world| {
+        let lines: String = (0..3).map(|at| Ensemble::line(at, false) + "\n").collect();
+        let text = format!("{lines}group.1=1:2:3\nweight.{}=3", RESTORED + 1);
+        let members = EnsembleMembers::parse(&text).expect("a text of our own");
+        world.ctx.history.membership = Some(members.clone());
+        (0..3).for_each(|server| stop(world, server));
+        for server in shuffled(world) {
+            world.servers[server].members = Some(Memberships::new(members.clone()));
+            restart(world, server);
+        }
+        await_service(world, RESTORED);
+        world.run_for(Duration::from_secs(2));
+        let copy = world.servers[RESTORED].disk.copied();
+        world.run_for(Duration::from_secs(2));
+        world.clients.iter_mut().for_each(|it| it.quiet = true);
+        world.run_for(Duration::from_secs(2));
+        (0..3).for_each(|server| stop(world, server));
+        world.servers[RESTORED].disk = copy;
+        restart(world, RESTORED);
+        world.run_for(Duration::from_secs(6));
+        if leader(world).is_some() {
+            let what = "a server that may lack something goes on alone".into();
+            return world.ctx.history.violate("P30", what);
+        }
+        world.clients.iter_mut().for_each(|it| it.quiet = false);
+        world.end();
     })
 }
 
