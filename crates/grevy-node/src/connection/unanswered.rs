@@ -83,6 +83,8 @@ pub(super) struct Unanswered {
     bytes: usize,
     /// Bytes of those that the node has, and of the identities.
     submitted_bytes: usize,
+    /// Memory of the [`Overtaking`] ones, in bytes.
+    overtaking_bytes: usize,
     /// Weight of those that the node has.
     weight: usize,
     /// Most bytes that those add to lists of znodes.
@@ -119,7 +121,8 @@ impl Unanswered {
     /// Like [`Unanswered::bytes`], with the entries of the requests and all spare room. An entry is longer than most reads.
     pub(super) fn memory(&self) -> usize {
         let entries = self.requests.capacity() * size_of::<Request>();
-        entries + self.submitted_bytes + self.frames.capacity() + self.paths.capacity()
+        let kept = self.frames.capacity() + self.paths.capacity() + self.overtaking_bytes;
+        entries + self.submitted_bytes + kept
     }
 
     /// Bytes of the requests that the node has, and of the identities that other servers get with them.
@@ -283,6 +286,8 @@ impl Unanswered {
             debug_assert_eq!(request.op, OpCode::Sync);
             self.count_out(&request);
             self.expected += record.len();
+            self.bytes += record.len();
+            self.overtaking_bytes += size_of::<Overtaking>() + record.len();
             let overtaking = Overtaking {
                 request,
                 code,
@@ -300,7 +305,10 @@ impl Unanswered {
         let Request::Overtaking(overtaking) = self.requests.pop_front_if(is_overtaking)? else {
             return None;
         };
-        self.expected -= overtaking.record.len();
+        let len = overtaking.record.len();
+        self.expected -= len;
+        self.bytes -= len;
+        self.overtaking_bytes -= size_of::<Overtaking>() + len;
         self.note_end();
         Some(overtaking)
     }

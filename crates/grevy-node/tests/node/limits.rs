@@ -419,6 +419,16 @@ fn reads_before_a_sync_wait_until_the_client_has_read() {
 }
 
 #[test]
+fn replies_to_syncs_behind_waiting_reads_count_as_memory() {
+    let (mut world, client) = reader();
+    ask_for_more_than_expected(&mut world, client, 3);
+    let path = format!("/{}", "x".repeat(10 * SIZE)).into();
+    world.send(client, OpCode::Sync, &PathOnly { path });
+    world.sync();
+    assert!(world.memory(client) > 10 * SIZE);
+}
+
+#[test]
 fn reads_of_a_wide_window_keep_their_margin_after_it_has_narrowed() {
     for (reads, is_cut_off) in [(7, false), (9, true)] {
         let (mut world, client) = reader();

@@ -8,6 +8,7 @@ use super::vote::{Record, Vote};
 use crate::past::{Holds, Past, Voters, differ};
 use crate::time::Time;
 use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
 use grevy_proto::election::{Notification, PeerState};
 use grevy_proto::{ServerId, Zxid};
 
@@ -270,22 +271,28 @@ impl Election {
         voters.retain(|voter| !self.is_lost(*voter));
         let tells = |voter| Some((voter, self.told(voter).filter(|past| past.end.is_some())?));
         let told = voters.into_iter().map(tells).collect::<Option<_>>()?;
-        // A server with a weight comes first among equal histories, because no other one may lead.
         let quorum = &self.memberships.committed().quorum;
-        let rank = |it: &Vote| (it.epoch, it.zxid, quorum.weight(it.leader) > 0, it.leader);
-        let mut best: Option<Vote> = None;
+        // A server with a weight comes first among equal histories, because no other one may lead.
+        let has_weight = |it: &Vote| quorum.weight(it.leader) > 0;
+        let mut votes = Vec::new();
         for (leader, past) in self.choose_history(told) {
-            let next = Vote {
+            let vote = Vote {
                 leader,
                 zxid: past.end?,
                 round: self.round(),
                 epoch: past.epoch,
             };
-            let counts = !self.is_outdone(leader) && !self.may_pass_over(leader, past);
-            if counts && best.is_none_or(|best| rank(&next) > rank(&best)) {
-                best = Some(next);
+            if !self.is_outdone(leader) && !self.may_pass_over(leader, past) {
+                votes.push((vote, past.origin.number));
             }
         }
+        let (longest, number) = *votes
+            .iter()
+            .max_by_key(|(it, _)| (it.epoch, it.zxid, has_weight(it), it.leader))?;
+        // A history that may lack something tells an earlier epoch than a whole one with the same transactions.
+        votes.retain(|(vote, its)| vote.zxid == longest.zxid && !differ(*its, number));
+        let equals = votes.into_iter().map(|(vote, _)| vote);
+        let best = equals.max_by_key(|it| (has_weight(it), it.epoch, it.leader));
         best.filter(|best| best.zxid > Zxid::ZERO)
     }
 

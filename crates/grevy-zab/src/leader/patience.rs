@@ -34,6 +34,8 @@ struct Looking {
     votes: bool,
     /// Number of its last messages that were votes for itself.
     own_votes: usize,
+    /// Number of pings at which this leader heard a quorum, so that the voter could have joined.
+    chances: u32,
 }
 
 impl Looking {
@@ -106,13 +108,18 @@ impl Leader {
     /// Ends the role if its quorum is silent, and voters that look for a leader would make up another one. Followers may be
     /// frozen for `syncLimit`. A Java server, or one that has missed an epoch, joins only a leader whose followers answer.
     pub(super) fn check_bypass(&mut self, common: &Common, now: Time) -> Result<(), RoleEnded> {
+        /// A voter that has missed so many cannot join, or its vote is old. The first three may follow a freeze.
+        const CHANCES: u32 = 6;
+        let is_heard = self.hears_quorum_from(Stage::Connected, common, now);
+        for looking in self.waits.looking.values_mut().filter(|_| is_heard) {
+            looking.chances = looking.chances.saturating_add(1);
+        }
         let is_here = |server| {
-            self.hears_from(Stage::Connected, server, common, now)
-                || self.waits.looking.get(&server).is_some_and(|it| it.votes)
+            let looking = self.waits.looking.get(&server);
+            looking.is_some_and(|it| it.votes && it.chances < CHANCES)
+                || self.hears_from(Stage::Connected, server, common, now)
         };
-        let is_bypassed = self.is_established()
-            && !self.hears_quorum_from(Stage::Connected, common, now)
-            && common.members.is_quorum(is_here);
+        let is_bypassed = self.is_established() && !is_heard && common.members.is_quorum(is_here);
         let since = &mut self.waits.bypassed_since;
         *since = is_bypassed.then(|| since.unwrap_or(now));
         // This leader may have stood still itself, or a voter may be about to join.
@@ -372,6 +379,24 @@ mod tests {
                 peer.handle_notification(second(1), ServerId(3), &says(state, 2, at(1, 7)));
             }
             assert_eq!(gives_up(&mut peer, 1..=35), expected);
+        }
+    }
+
+    #[test]
+    fn a_leader_leaves_a_silent_follower_only_for_a_voter_that_had_no_chance_to_join() {
+        for (looks_from, is_left) in [(10, true), (1, false)] {
+            let mut peer = with_one_learner(at(1, 7));
+            peer.common.timing.sync = Duration::from_secs(3600);
+            peer.handle_packet(Time(0), LINK, Packet::Ack(at(2, 0)));
+            for number in 1..=10 {
+                peer.link_flows(second(number), LINK);
+                if number == looks_from {
+                    let vote = says(PeerState::Looking, 3, at(1, 5));
+                    peer.handle_notification(second(number), ServerId(3), &vote);
+                }
+                assert_eq!(gives_up(&mut peer, number..=number), None);
+            }
+            assert_eq!(gives_up(&mut peer, 11..=35).is_some(), is_left);
         }
     }
 

@@ -393,6 +393,20 @@ fn a_restored_server_that_is_a_quorum_by_itself_waits_for_the_others() {
     assert_eq!(election.proposal(), &vote("1.9.3@1"));
 }
 
+#[test]
+fn a_server_without_weight_gives_way_to_the_same_transactions_of_an_earlier_epoch() {
+    let mut election = in_doubt_among(weighted([1, 0, 0]));
+    for server in [2, 3] {
+        hear(
+            &mut election,
+            server,
+            "0.-1.-1@1",
+            &past_end(Holds::Data, 2, 5),
+        );
+    }
+    assert_eq!(election.proposal(), &vote("1.5.1@1"));
+}
+
 /// Server 2 is in each quorum, so it has all acknowledged writes unless it may lack something, too.
 #[test]
 fn the_longest_history_without_weight_is_passed_over_only_if_nothing_is_lost() {
