@@ -85,12 +85,7 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
     // Reports a wrong path as a wrong argument, not as missing data.
     let names = RealDisk.list(&dirs.snapshots())?;
     RealDisk.list(&dirs.logs())?;
-    let mut replay = Replay::default();
-    // Accepts entries of any length, because the server's settings are not known here.
-    let mut options = OpenOptions::default();
-    options.log.max_entry = usize::MAX;
-    options.member = dirs.data.join(MY_ID).exists();
-    let recovered = grevy_storage::examine(Arc::new(RealDisk), &dirs, &options, &mut replay);
+    let (recovered, mut replay) = examine(&dirs);
     let mut findings = Vec::new();
     judge_start(&dirs, &recovered, &mut replay, &mut findings)?;
     drop(replay);
@@ -114,6 +109,24 @@ pub fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> 
     }
     write_verdict(arguments, sound, recovered.as_ref().ok(), out)?;
     Ok(if sound { Exit::Done } else { Exit::Finding })
+}
+
+/// Recovers the data as a server would. A running server may begin or purge files meanwhile, so a failure must repeat then.
+fn examine(dirs: &Dirs) -> (Result<Recovered, RecoveryError>, Replay) {
+    // Accepts entries of any length, because the server's settings are not known here.
+    let mut options = OpenOptions::default();
+    options.log.max_entry = usize::MAX;
+    options.member = dirs.data.join(MY_ID).exists();
+    let is_used = matches!(RealDisk.holder(&dirs.logs()), Ok(Some(_)));
+    let mut repeats = if is_used { 2 } else { 0 };
+    loop {
+        let mut replay = Replay::default();
+        let recovered = grevy_storage::examine(Arc::new(RealDisk), dirs, &options, &mut replay);
+        if recovered.is_ok() || repeats == 0 {
+            return (recovered, replay);
+        }
+        repeats -= 1;
+    }
 }
 
 /// Checks all logs, and that each one continues the one before.
