@@ -12,6 +12,9 @@ const HICCUP: Duration = Duration::from_millis(300);
 /// Time that new connections get to be accepted and read after such a gap.
 const CATCH_UP: Duration = Duration::from_millis(100);
 
+/// The end of a log line about another party's silence, if that may be this server's own.
+pub(crate) const ADMISSION: &str = "; this server stood still just before";
+
 /// Records when the process last ran. Clones share the record.
 #[derive(Debug, Default, Clone)]
 pub struct Pulse(Arc<Mutex<Beats>>);
@@ -45,6 +48,11 @@ impl Pulse {
             beats.after_pause = Some(now);
         }
         pause
+    }
+
+    /// Notes the end of a suspension of the machine, which leaves no gap between the beats.
+    pub(crate) fn resume(&self, now: Time) {
+        self.0.lock().after_pause = Some(now);
     }
 
     /// The time by which the handshakes are read that came during the last gap between two beats.
@@ -105,6 +113,14 @@ mod tests {
             pulse.caught_up_at()
         });
         assert_eq!(ends, [0, 0, 6000, 6000].map(at));
+    }
+
+    #[test]
+    fn a_suspension_counts_as_a_pause_without_a_gap() {
+        let pulse = Pulse::default();
+        pulse.beat(at(5000));
+        pulse.resume(at(5100));
+        assert!(pulse.has_just_stood_still(at(5200)));
     }
 
     #[test]

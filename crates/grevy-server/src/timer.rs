@@ -128,6 +128,7 @@ pub async fn enforce_deadlines(driver: Arc<Driver>, shared: Arc<Shared>) {
         }
         notice_pause(&driver, shared.clock.now());
         if let Some(pause) = suspensions.look() {
+            driver.pulse.resume(shared.clock.time());
             make_up_for(&driver, shared.clock.now(), pause);
         }
         let now = Instant::now().into_std();

@@ -8,6 +8,7 @@ use super::shared::Shared;
 use super::word::{Parsed, Word};
 use super::workers::Accepted;
 use crate::open_files::OpenFiles;
+use crate::pulse::ADMISSION;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -135,7 +136,7 @@ impl Door {
         // Clients that gave up during a pause have left connections, which the server has yet to close.
         let pulse = &self.shared.load.slowest.pulse;
         if pulse.has_just_stood_still(self.shared.clock.time()) {
-            line += "; this server stood still just before";
+            line += ADMISSION;
         }
         self.shared.metrics.connections_rejected.add(1);
         self.shared.refusals.tell(from, limit, line);

@@ -3,6 +3,7 @@
 //! In trouble, thousands of such lines would hide those that name the cause. The first few of a
 //! kind are written. The others are counted and summed up once a minute.
 
+use crate::pulse::ADMISSION;
 use grevy_node::CloseReason;
 use grevy_proto::{ServerId, SessionId};
 use hashbrown::HashMap;
@@ -69,10 +70,7 @@ impl Farewells {
             (None, Some(address)) => format!(" at {address}"),
             (None, None) => String::new(),
         };
-        let pause = match has_stood_still {
-            true => "; this server stood still just before",
-            false => "",
-        };
+        let pause = if has_stood_still { ADMISSION } else { "" };
         let line = format!(
             "session {session} expired: nothing was heard of its client{place} for {ms} ms{pause}"
         );

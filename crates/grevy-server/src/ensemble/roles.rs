@@ -5,7 +5,7 @@
 use super::learners::Learners;
 use super::outlook::{members, names, without_leader};
 use crate::metrics::{ServerMetrics, Times};
-use crate::pulse::Pulse;
+use crate::pulse::{ADMISSION, Pulse};
 use grevy_node::{Node, Part, Peer, PeerOutput as Output, Status, Time};
 use grevy_proto::ServerId;
 use grevy_proto::quorum::Packet;
@@ -52,7 +52,7 @@ impl OwnPauses {
     /// Adds a recent pause to the text about a lost server.
     pub fn admit(&self, text: &mut String, now: Time) {
         if self.pulse.has_stood_still(now, self.tick) {
-            text.push_str("; this server stood still just before");
+            text.push_str(ADMISSION);
         }
     }
 }
