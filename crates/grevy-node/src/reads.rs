@@ -125,7 +125,7 @@ pub fn answer<W: Watches>(
     code
 }
 
-/// Like [`answer`], but leaves out the long data of a getData, and the entries of very long lists.
+/// Like [`answer`], but leaves out long data, and the entries of very long lists.
 /// Uses what is `drafted`, as far as that is still right.
 #[inline]
 pub(crate) fn answer_with_gap<W: Watches>(
@@ -344,10 +344,7 @@ fn record<W: Watches>(
             if watch {
                 aids.watch(caller, &path, WatchMode::Data, view);
             }
-            if let Some(data) = znode.long_data() {
-                return Ok(Some(Gap::of_data(&znode, data, caller.output)));
-            }
-            get_data(&znode).encode(caller.output);
+            return Ok(get_data(&znode, caller.output));
         }
         OpCode::GetChildren | OpCode::GetChildren2 => {
             let Read { path, watch } = Read::decode(reader)?;
@@ -431,12 +428,15 @@ fn list_children(parent: Znode<'_>, aids: &mut Aids<'_>, output: &mut Vec<u8>) -
     gaps.together()
 }
 
+/// Appends a znode's data and metadata. Leaves out long data.
 #[inline]
-fn get_data<'t>(znode: &Znode<'t>) -> GetDataResponse<'t> {
-    GetDataResponse {
-        data: znode.data(),
-        stat: znode.stat(),
+fn get_data(znode: &Znode<'_>, output: &mut Vec<u8>) -> Option<Gap> {
+    if let Some(data) = znode.long_data() {
+        return Some(Gap::of_data(znode, data, output));
     }
+    let (data, stat) = (znode.data(), znode.stat());
+    GetDataResponse { data, stat }.encode(output);
+    None
 }
 
 /// Returns the znode at `path`, if it exists and the caller may read it.

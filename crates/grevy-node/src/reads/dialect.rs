@@ -3,6 +3,7 @@
 //! They look at many znodes for one request. So each has a limit for what it may look at or return,
 //! and the tree is not locked for long.
 
+use super::gap::SHARED_FACTOR;
 use super::multi::{Results, sum_of_parts};
 use super::{
     Aids, Caller, Failure, Gap, Gaps, LIST_ENTRY, STAT, VERY_LONG_LIST, check,
@@ -21,8 +22,6 @@ use grevy_tree::permission::Checker;
 use grevy_tree::watch::WatchMode;
 use grevy_tree::{Columns, Details, ListRefusal, Listing, MayRead, RecursiveRules, Tree, Znode};
 
-/// A list with data may be this many times as long as the answers that are limited.
-const LONG_LISTS: usize = 4;
 /// Refuses an answer that would be too long. ClickHouse ends its session upon `MarshallingError`.
 const TOO_LONG: ErrorCode = ErrorCode::BadArguments;
 
@@ -95,7 +94,7 @@ pub(super) fn details_of(
     (ephemeral.is_some() || request.stat || request.data).then_some(Details {
         ephemeral,
         stats: request.stat,
-        data: request.data.then_some(config.output_limit * LONG_LISTS),
+        data: request.data.then_some(config.output_limit * SHARED_FACTOR),
     })
 }
 
@@ -114,7 +113,7 @@ fn list<W: Watches>(
         gaps.list(columns.children, columns.names, is_long, caller.output);
     } else {
         let gap = list_children(parent, aids, caller.output);
-        gaps.add(gap, caller.output);
+        gaps.add(gap);
     }
     parent.stat().encode(caller.output);
     if has_columns {
@@ -267,7 +266,7 @@ pub(super) fn add_part<W: Watches>(
     let at = caller.output.len();
     MultiHeader::result(shown).encode(caller.output);
     match record(caller, aids, op, reader, view) {
-        Ok(gap) => results.gaps.add(gap, caller.output),
+        Ok(gap) => results.gaps.add(gap),
         Err(Failure(ErrorCode::MarshallingError)) => {
             return Err(ErrorCode::MarshallingError.into());
         }

@@ -4,11 +4,14 @@ use alloc::vec::Vec;
 use grevy_proto::Encode as _;
 use grevy_tree::{ListPiece, LongData, Znode};
 
+/// An answer with long data may be this many times as long as one with copies, because the data stay in the tree.
+pub(super) const SHARED_FACTOR: usize = 4;
+
 /// The parts that an answer lacks.
 pub(crate) enum Gap {
     /// Data, and their place in the output.
     Data { at: usize, data: LongData },
-    /// Entries of lists and drafted results, in the order of their places.
+    /// Entries of lists and the results of a multiRead, in the order of their places.
     Lists(Vec<Entries>),
 }
 
@@ -64,20 +67,22 @@ impl Gap {
 #[derive(Default)]
 pub(super) struct Gaps {
     lists: Vec<Entries>,
-    /// Number of bytes that are left out.
-    pub len: usize,
+    /// The share of the left-out bytes in the limit for an answer.
+    pub work: usize,
 }
 
 impl Gaps {
-    /// Adds the gap of the last part. Data are copied at once.
-    pub fn add(&mut self, gap: Option<Gap>, output: &mut Vec<u8>) {
+    /// Adds the gap of the last part.
+    pub fn add(&mut self, gap: Option<Gap>) {
         let len = gap.as_ref().map_or(0, Gap::len);
         match gap {
             Some(Gap::Lists(lists)) => {
-                self.len += len;
+                self.work += len;
                 self.lists.extend(lists);
             }
-            Some(data) => data.copy_into(output),
+            Some(Gap::Data { at, data }) => {
+                self.leave_out([ListPiece::Shared(data)], len / SHARED_FACTOR, at);
+            }
             None => {}
         }
     }
@@ -86,7 +91,7 @@ impl Gaps {
     pub fn list(&mut self, count: usize, pieces: Vec<ListPiece>, is_long: bool, out: &mut Vec<u8>) {
         i32::try_from(count).unwrap_or(i32::MAX).encode(out);
         if is_long && count > 0 {
-            self.len += len_of(&pieces);
+            self.work += len_of(&pieces);
             let at = out.len();
             self.lists.push(Entries { at, pieces });
         } else {
@@ -94,17 +99,33 @@ impl Gaps {
         }
     }
 
-    /// Leaves out bytes that belong at the end of the output.
-    pub fn leave_out(&mut self, bytes: Vec<u8>, output: &[u8]) {
-        self.len += bytes.len();
-        let (at, piece) = (output.len(), ListPiece::Copied(bytes));
+    /// Leaves out pieces that belong to the place `at`, behind all others. `work`: their share in the limit for an answer.
+    pub fn leave_out(
+        &mut self,
+        pieces: impl IntoIterator<Item = ListPiece>,
+        work: usize,
+        at: usize,
+    ) {
+        self.work += work;
         match self.lists.last_mut().filter(|last| last.at == at) {
-            Some(last) => last.pieces.push(piece),
+            Some(last) => last.pieces.extend(pieces),
             None => {
-                let pieces = alloc::vec![piece];
+                let pieces = pieces.into_iter().collect();
                 self.lists.push(Entries { at, pieces });
             }
         }
+    }
+
+    /// Returns the `output` and the content of its gaps, in order.
+    pub fn into_pieces(self, output: &[u8]) -> Vec<ListPiece> {
+        let (mut all, mut done) = (Vec::new(), 0);
+        for Entries { at, pieces } in self.lists {
+            all.push(ListPiece::Copied(output[done..at].to_vec()));
+            all.extend(pieces);
+            done = at;
+        }
+        all.push(ListPiece::Copied(output[done..].to_vec()));
+        all
     }
 
     pub fn together(self) -> Option<Gap> {

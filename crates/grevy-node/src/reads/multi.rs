@@ -35,7 +35,7 @@ impl Results {
 
     /// The work for the results, in bytes.
     pub fn work(&self, caller: &Caller<'_>) -> usize {
-        caller.work_since(self.start) + self.gaps.len
+        caller.work_since(self.start) + self.gaps.work
     }
 
     /// Answers the next parts, up to the end or until only `left` bytes of the request are left.
@@ -81,7 +81,7 @@ impl Results {
                     return Err(ErrorCode::MarshallingError.into());
                 }
                 let gap = answer_part(caller, aids, op, &read.path, view);
-                self.gaps.add(gap, caller.output);
+                self.gaps.add(gap);
             }
             if is_last {
                 break;
@@ -121,13 +121,13 @@ pub(super) fn answer<W: Watches>(
         };
         results.add_parts(caller, aids, reader, Some(record.len() - parts.start), view)?;
         // Near the limit, only single parts tell whether the answer is refused.
-        if results.work(caller) + made.work() <= view.config.output_limit {
+        if results.work(caller) + made.work <= view.config.output_limit {
             reader.take(parts.len())?;
-            caller.looked_at += made.looked_at;
             for (path, mode) in &made.watches {
                 aids.watch(caller, path, *mode, view);
             }
-            results.gaps.leave_out(made.bytes, caller.output);
+            let at = caller.output.len();
+            results.gaps.leave_out(made.pieces, made.work, at);
         }
     }
     results.add_parts(caller, aids, reader, None, view)?;
@@ -147,16 +147,16 @@ fn answer_part<W>(
         Ok(znode) => {
             MultiHeader::result(op).encode(caller.output);
             match op {
-                OpCode::GetData => get_data(&znode).encode(caller.output),
-                _ => return list_children(znode, aids, caller.output),
+                OpCode::GetData => get_data(&znode, caller.output),
+                _ => list_children(znode, aids, caller.output),
             }
         }
         Err(code) => {
             MultiHeader::error(code.wire()).encode(caller.output);
             code.wire().encode(caller.output);
+            None
         }
     }
-    None
 }
 
 /// Adds up the estimates that `of_next` returns for the parts, and loads the znodes that these look up ahead.

@@ -109,6 +109,36 @@ fn a_multi_read_cannot_ask_for_more_than_is_held_for_a_client() {
 }
 
 #[test]
+fn a_multi_read_gets_128_mib_of_long_values_without_copies() {
+    for is_drafted in [false, true] {
+        let mut world = World::new();
+        let (client, _) = world.connect();
+        let value: Vec<u8> = (0..1_000_000u32).map(|it| (it % 251) as u8).collect();
+        world.create(client, "/a", 0);
+        world.set(client, "/a", &value);
+        world.sync();
+        world.take_output(client);
+        for (count, err) in [(130, ErrorCode::Ok), (140, ErrorCode::MarshallingError)] {
+            if is_drafted {
+                world.draft(client, OpCode::MultiRead, &MultiRead(count));
+            }
+            world.send(client, OpCode::MultiRead, &MultiRead(count));
+            assert!(world.memory(client) < 2 * value.len());
+            // The answer keeps the values of its moment.
+            let (writer, _) = world.connect();
+            world.set(writer, "/a", &vec![7; value.len()]);
+            world.sync();
+            let answer = world.frames(client).remove(0);
+            assert_eq!(answer.err, err);
+            // A result has a header, the data's length, the data and the metadata.
+            let results = answer.body.chunks_exact(13 + value.len() + 68);
+            let right = results.filter(|it| it[13..].starts_with(&value)).count();
+            assert_eq!(right, if err == ErrorCode::Ok { count } else { 0 });
+        }
+    }
+}
+
+#[test]
 fn a_multi_read_has_a_result_for_each_read_however_many_there_are() {
     let mut world = World::new();
     let (client, _) = world.connect();

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 use grevy_proto::Reader;
 use grevy_tree::permission::Checker;
-use grevy_tree::{Reach, WatchMode, Witness};
+use grevy_tree::{ListPiece, Reach, WatchMode, Witness};
 
 /// Short parts that follow each other.
 #[derive(Debug)]
@@ -24,23 +24,18 @@ pub(in crate::reads) struct Run {
 /// The results of a run in one state of the tree.
 #[derive(Debug)]
 pub(in crate::reads) struct Made {
-    pub bytes: Vec<u8>,
-    /// See [`Caller::looked_at`].
-    pub looked_at: usize,
+    pub pieces: Vec<ListPiece>,
+    /// The share of these results in the limit for an answer, in bytes.
+    pub work: usize,
     /// The watches that the parts set.
     pub watches: Vec<(String, WatchMode)>,
     pub witness: Witness,
 }
 
 impl Made {
-    /// The share of these results in the limit for an answer, in bytes.
-    pub fn work(&self) -> usize {
-        self.bytes.len() + self.looked_at * LIST_ENTRY
-    }
-
     /// The share of these results in the limit for a draft, in bytes. The witness for a short result may be long.
     pub fn weight(&self) -> usize {
-        self.work().max(self.witness.looked_at() * LIST_ENTRY)
+        self.work.max(self.witness.looked_at() * LIST_ENTRY)
     }
 }
 
@@ -85,14 +80,9 @@ impl Run {
         };
         let added = results.add_parts(&mut caller, &mut aids, &mut reader, Some(0), view);
         added.ok()?;
-        let looked_at = caller.looked_at;
-        if let Some(gap) = results.gaps.together() {
-            gap.copy_into(&mut bytes);
-        }
-        bytes.shrink_to_fit();
         let made = self.made.insert(Made {
-            bytes,
-            looked_at,
+            work: results.work(&caller),
+            pieces: results.gaps.into_pieces(&bytes),
             watches: aids.watches.unwrap_or_default(),
             witness,
         });

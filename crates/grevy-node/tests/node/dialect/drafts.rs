@@ -103,8 +103,8 @@ fn only_very_long_answers_are_drafted_and_take_many_slices() {
             .begin_draft(client, op, &gets("/a", 19), None)
             .is_none()
     );
-    // A slice has about three values. The second round is one slice, because nothing is outdated.
-    assert_eq!(world.draft(client, op, &gets("/a", 30)), 10 + 1);
+    // A slice has about twelve long values. The second round is one slice, because nothing is outdated.
+    assert_eq!(world.draft(client, op, &gets("/a", 120)), 10 + 1);
 }
 
 #[test]
