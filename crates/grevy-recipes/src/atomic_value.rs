@@ -89,6 +89,8 @@ impl AtomicValue {
 
     /// Sets the value if it still has the version that was read; returns whether it had.
     ///
+    /// The version -1 matches every version. ZooKeeper up to 3.9 gives it to a znode after about four billion writes; Grevy skips it.
+    ///
     /// # Errors
     ///
     /// `OutcomeUnknown` if the answer is lost; if the session ends; `NoAuth`, `QuotaExceeded`.

@@ -3,7 +3,7 @@
 
 use crate::hold::Hold;
 use crate::parents::{child, name};
-use crate::patience::{names_below, until_changed};
+use crate::patience::{names_below, patient, until_changed};
 use crate::sequence::{Contender, Layout, contenders};
 use grevy_client::{Client, CreateOptions, Error};
 
@@ -95,6 +95,30 @@ impl Contest {
     /// Lists all contenders, in their order.
     pub async fn contenders(&self) -> Result<Vec<Contender>, Error> {
         let names = names_below(&self.client, &self.path).await?;
-        Ok(contenders(names, self.markers))
+        self.in_order(names).await
+    }
+
+    /// Returns the contenders among these children, in their order. May leave out those that are gone by now.
+    pub async fn in_order(&self, names: Vec<String>) -> Result<Vec<Contender>, Error> {
+        let listed = contenders(names, self.markers);
+        if !listed.iter().any(Contender::is_beyond_counter) {
+            return Ok(listed);
+        }
+        let look_at_all = || {
+            let look = |it: &Contender| self.client.exists(&child(&self.path, &it.name));
+            let looks: Vec<_> = listed.iter().map(look).collect();
+            async {
+                let mut births = Vec::new();
+                for look in looks {
+                    births.push(look.await?.map(|stat| stat.czxid));
+                }
+                Ok(births)
+            }
+        };
+        let births = patient(&self.client, look_at_all).await?;
+        let all = births.into_iter().zip(listed);
+        let mut present: Vec<_> = all.filter(|(born, _)| born.is_some()).collect();
+        present.sort_by_key(|(born, _)| *born);
+        Ok(present.into_iter().map(|(_, it)| it).collect())
     }
 }

@@ -19,7 +19,7 @@ use crate::hold::REVOKE;
 use crate::kept::Kept;
 use crate::parents::child;
 use crate::patience::patient;
-use crate::sequence::{Layout, contenders};
+use crate::sequence::Layout;
 use grevy_client::{Client, Error, ErrorCode, OneshotWatch, Zxid};
 
 /// Reports who leads, without being a candidate. The leader is that of a
@@ -156,7 +156,7 @@ async fn look(contest: Contest) -> Watched {
             }
             Err(error) => return Err(error),
         };
-        let contenders = contenders(names, contest.markers);
+        let contenders = contest.in_order(names).await?;
         let Some(first) = contenders.first() else {
             return Ok((None, watch));
         };

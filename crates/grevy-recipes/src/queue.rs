@@ -16,6 +16,9 @@
 //!   [`OutcomeUnknown`](grevy_client::Error::OutcomeUnknown). As long as the element is still
 //!   there, the deletion is made again.
 //!
+//! **The order** holds for the first 2,147,483,647 elements below one znode, as in all queues of this crate. Then
+//! the server's counter is at its end. Go on with another path before that.
+//!
 //! Work that must be handled *at least once* needs a [`WorkQueue`](crate::WorkQueue).
 //!
 //! **The queue's znode** stays when the queue is empty, so that no number is used twice. Curator and

@@ -42,7 +42,14 @@ pub(crate) struct Contender {
     pub name: String,
 }
 
-/// Returns the contenders among `names`, whose number follows one of `markers`, in their order.
+impl Contender {
+    /// Whether the parent's counter had reached its end. ZooKeeper then repeats the last number, and Grevy goes on with negative ones.
+    pub fn is_beyond_counter(&self) -> bool {
+        self.number < 0 || self.number == i64::from(i32::MAX)
+    }
+}
+
+/// Returns the contenders among `names`, whose number follows one of `markers`, in the order of these numbers.
 pub(crate) fn contenders(names: Vec<String>, markers: &[&str]) -> Vec<Contender> {
     let mut contenders: Vec<_> = names
         .into_iter()
@@ -55,20 +62,21 @@ pub(crate) fn contenders(names: Vec<String>, markers: &[&str]) -> Vec<Contender>
     contenders
 }
 
-/// Returns the number of a sequential znode, if it follows one of `markers`. Servers write ten
-/// digits, and a minus sign before them once the counter has overflowed.
+/// Returns the number of a sequential znode, if it follows one of `markers`. Servers write ten characters. After an
+/// overflow of the counter, a minus sign is the first of these, or comes before ten digits.
 pub(crate) fn number(name: &str, markers: &[&str]) -> Option<i64> {
     let digits_at = name.len().checked_sub(10)?;
-    let (head, digits) = name.split_at_checked(digits_at)?;
+    let (head, tail) = name.split_at_checked(digits_at)?;
+    let digits = tail.strip_prefix('-').unwrap_or(tail);
     if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
-    let number: i64 = digits.parse().ok()?;
+    let number: i64 = tail.parse().ok()?;
     if markers.iter().any(|marker| head.ends_with(marker)) {
         return Some(number);
     }
     let head = head.strip_suffix('-')?;
-    let is_negative = markers.iter().any(|marker| head.ends_with(marker));
+    let is_negative = number >= 0 && markers.iter().any(|marker| head.ends_with(marker));
     is_negative.then_some(-number)
 }
 
@@ -91,6 +99,14 @@ mod tests {
             ("\u{20ac}\u{20ac}\u{20ac}\u{20ac}", None),
         ] {
             assert_eq!(number(name, &markers), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn all_numbers_that_a_server_writes_are_understood() {
+        for counter in [0, i32::MAX, i32::MIN, -1_000_000_000, -999_999_999, -1] {
+            let found = number(&format!("x-lock-{counter:010}"), &["-lock-"]);
+            assert_eq!(found, Some(counter.into()));
         }
     }
 

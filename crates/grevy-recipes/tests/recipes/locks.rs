@@ -29,6 +29,34 @@ impl Fenced {
     }
 }
 
+/// ZooKeeper repeats its last number, and Grevy's counter wraps around.
+#[tokio::test]
+async fn contenders_keep_their_order_beyond_the_end_of_the_counter() {
+    let server = TestServer::new("lock-counter-end");
+    let client = server.client().await;
+    let options = grevy_client::CreateOptions::persistent();
+    for (parent, numbers) in [
+        ("/same", [i32::MAX; 3]),
+        ("/wrapped", [i32::MAX, i32::MIN, -5]),
+    ] {
+        client.create(parent, b"", &options).await.unwrap();
+        let names = ["z", "a", "m"].into_iter().zip(numbers);
+        let mut paths: Vec<_> = names
+            .map(|(name, it)| format!("{parent}/{name}-lock-{it:010}"))
+            .collect();
+        for path in &paths {
+            client.create(path, b"", &options).await.unwrap();
+        }
+        // The server's list then has another order.
+        client.delete(&paths[0], None).await.unwrap();
+        client.create(&paths[0], b"", &options).await.unwrap();
+        paths.rotate_left(1);
+        let lock = Lock::new(&client, parent);
+        assert_eq!(lock.contenders().await.unwrap(), paths);
+        assert!(lock.try_acquire().await.unwrap().is_none());
+    }
+}
+
 #[tokio::test]
 async fn locks_create_a_missing_chroot() {
     let server = TestServer::new("lock-chroot");
