@@ -23,6 +23,7 @@ impl<T> Session<T> {
             return;
         };
         (*is_open, *deadline) = (true, *began + limit);
+        self.was_turned_away = false;
         #[cfg(feature = "sasl")]
         self.login.reset();
         let timeout = self.options.session_timeout.as_millis();
@@ -75,6 +76,7 @@ impl<T> Session<T> {
             self.input.clear();
             self.actions.push_back(Action::Disconnect);
             self.servers.step_back();
+            self.note_found_by_question(now);
             self.try_next(now);
             return Ok(());
         }

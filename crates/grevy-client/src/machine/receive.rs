@@ -69,7 +69,7 @@ impl<T> Session<T> {
         }
         match header.xid {
             Xid::PING => self.heard.ping(header.zxid),
-            Xid::SET_WATCHES => {}
+            Xid::SET_WATCHES => check_watches_restored(header)?,
             Xid::AUTH if header.err == ErrorCode::Ok.wire() => {
                 let token = self.identities.taken();
                 let reply = token.map(|token| Action::Reply(token, Ok(Vec::new())));
@@ -130,6 +130,9 @@ impl<T> Session<T> {
             let xid = header.xid.0;
             format!("the server answered request {xid} before older ones")
         })?;
+        if request.op == OpCode::SetWatches2 && token.is_none() {
+            check_watches_restored(header)?;
+        }
         self.patience.answered(now);
         if token.is_some() {
             self.patience.served(now);
@@ -200,5 +203,13 @@ impl<T> Session<T> {
                 }
             }
         }
+    }
+}
+
+/// Refuses the connection to a server that has passed over the watches. These would never fire.
+fn check_watches_restored(header: ReplyHeader) -> Result<(), String> {
+    match header.err == ErrorCode::ThrottledOp.wire() {
+        true => Err("the server is too busy to restore the watches".to_owned()),
+        false => Ok(()),
     }
 }

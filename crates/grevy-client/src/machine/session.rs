@@ -107,8 +107,12 @@ pub struct Session<T> {
     pub(super) late_attempts: u32,
     /// Whether a connection has opened and ended within its share of the timeout, since a server last served the session.
     pub(super) opens_quickly: bool,
-    /// Whether the last server accepted the connection, but did not answer before it ended.
-    was_turned_away: bool,
+    /// Whether the last connection that opened has ended without an answer.
+    pub(super) was_turned_away: bool,
+    /// Number of questions that have found the session since the last pause between questions.
+    found_by_questions: u32,
+    /// The beginning of that pause.
+    renewed_at: Time,
     /// Whether this attempt only asks if the session is over.
     pub(super) is_question: bool,
     pub(super) next_xid: i32,
@@ -199,6 +203,8 @@ impl<T> Session<T> {
             late_attempts: 0,
             opens_quickly: false,
             was_turned_away: false,
+            found_by_questions: 0,
+            renewed_at: now,
             is_question: false,
             next_xid: 1,
             waiting: VecDeque::new(),
@@ -400,9 +406,8 @@ impl<T> Session<T> {
     /// session has probably expired, the client asks them as if it had seen nothing. If a server
     /// then knows the session after all, the client asks it again in the usual way.
     pub(super) fn try_next(&mut self, now: Time) {
-        let is_overdue = now.since(self.served_at) > self.timeout * 2;
-        let was_turned_away = std::mem::take(&mut self.was_turned_away);
-        self.is_question = was_turned_away && is_overdue && self.is_global;
+        let is_overdue = now.since(self.served_at.max(self.renewed_at)) > self.timeout * 2;
+        self.is_question = self.was_turned_away && is_overdue && self.is_global;
         // Hosts that do not even open a connection are dead, if others do so quickly. The others may only lack a leader, and
         // the next leader gives the session just one timeout.
         let is_patient_round = self.failed_rounds % PATIENT_ROUND == PATIENT_ROUND - 1;
@@ -418,6 +423,15 @@ impl<T> Session<T> {
                 deadline: now + limit,
                 is_open: false,
             };
+        }
+    }
+
+    /// Notes that a question has found the session, and thereby renewed it. Questions pause after a round,
+    /// or a client that no server serves would keep its locks for ever.
+    pub(super) fn note_found_by_question(&mut self, now: Time) {
+        self.found_by_questions += 1;
+        if self.found_by_questions > self.server_count() {
+            (self.found_by_questions, self.renewed_at) = (0, now);
         }
     }
 
@@ -446,7 +460,7 @@ impl<T> Session<T> {
         match self.phase {
             Phase::Serving(_) => self.served_at = now,
             Phase::Opening { is_open, began, .. } => {
-                self.was_turned_away = is_open;
+                self.was_turned_away |= is_open;
                 self.opens_quickly |= is_open && now.since(began) < self.share();
             }
             Phase::Resting { .. } | Phase::Over(_) => {}

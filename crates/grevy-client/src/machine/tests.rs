@@ -605,6 +605,69 @@ fn a_session_expires_when_the_servers_have_lost_their_data() {
     );
 }
 
+/// Loses the connection for 20 timeouts. Server `a` is behind the client and knows the session; the others are down.
+/// Returns the times at which the client has asked `a` as if it had seen nothing.
+fn questions_to_a_server_that_is_behind(servers: &[&str]) -> Vec<Time> {
+    let mut driver = Driver::new(servers, |_| ());
+    driver.connect(false);
+    driver.request(OpCode::Exists, 1);
+    driver.reply(1, 0x20, 0);
+    driver.lose();
+    let (end, mut asked) = (driver.now + TIMEOUT * 20, Vec::new());
+    while driver.now < end {
+        let dialled = driver
+            .actions()
+            .into_iter()
+            .find_map(|action| match action {
+                Action::Connect(server) => Some(server),
+                _ => None,
+            });
+        match dialled {
+            None => driver.pass_to_timeout(),
+            Some(server) if server != "a".parse().expect("an address") => _ = driver.lose(),
+            Some(_) => {
+                driver.session.handle_opened();
+                let sent = driver.sent();
+                let request = ConnectRequest::decode(&mut Reader::new(&sent[0]));
+                if request.expect("a request").last_zxid_seen == Zxid::ZERO {
+                    asked.push(driver.now);
+                    driver.receive(&accept(false));
+                } else {
+                    driver.lose();
+                }
+            }
+        }
+    }
+    asked
+}
+
+#[test]
+fn questions_leave_a_session_that_no_server_serves_time_to_expire() {
+    let asked = questions_to_a_server_that_is_behind(&["a"]);
+    let is_long_pause = |pair: &[Time]| pair[1].since(pair[0]) > TIMEOUT * 2;
+    assert!(asked.windows(2).take(3).any(is_long_pause), "{asked:?}");
+}
+
+#[test]
+fn a_dead_address_does_not_take_the_questions_of_a_live_one() {
+    assert!(!questions_to_a_server_that_is_behind(&["a", "b"]).is_empty());
+}
+
+#[test]
+fn watches_that_a_busy_server_passes_over_are_restored_on_another_connection() {
+    let mut driver = Driver::connected();
+    driver.watch(OpCode::GetData, WatchKind::Data, "/a", 7, 0);
+    driver.reply(1, 0x20, 0);
+    driver.lose();
+    driver.connect(false);
+    let restoring = driver.sent();
+    assert_eq!(head(&restoring[0]).0.0, Xid::SET_WATCHES.0);
+    driver.reply(Xid::SET_WATCHES.0, 0x30, ErrorCode::ThrottledOp.wire());
+    assert!(driver.actions().contains(&Action::Disconnect));
+    driver.connect(false);
+    assert_eq!(driver.sent(), restoring);
+}
+
 #[test]
 fn pauses_leave_time_for_the_session() {
     let mut driver = Driver::connected();
