@@ -6,7 +6,7 @@
 //! missing mark. A file without it shows that a Java server has set the epoch since.
 
 use crate::disk::{self, Disk, DiskError};
-use crate::{departure, incomplete};
+use crate::{departure, entered, incomplete};
 use grevy_proto::{Epoch, Zxid};
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -325,6 +325,9 @@ impl Epochs {
     }
 
     fn write(&self, file: EpochFile, epoch: Epoch) -> Result<(), DiskError> {
+        if file == EpochFile::Current {
+            entered::write(&*self.disk, &self.dir, epoch)?;
+        }
         let content = encode(file, epoch, self.marked);
         disk::replace_file(
             &*self.disk,

@@ -2,6 +2,7 @@
 
 pub mod aside;
 pub mod disk;
+mod entered;
 pub mod epochs;
 pub mod inherited;
 pub mod log;

@@ -5,6 +5,7 @@ use super::repair::{rename_strays, repair};
 use super::survey::{Recovery, Survey, Trust};
 use super::{Note, Recover, Recovered, RecoveryError, Start, strays};
 use crate::disk::{DiskError, OpenMode};
+use crate::entered;
 use crate::epochs::{self, EpochFile, Epochs, Stored};
 use crate::log::{Log, Resume};
 use crate::mark::{self, End, MARK_FILE, MarkFound};
@@ -405,8 +406,11 @@ impl Recovery<'_> {
         own_logs::note(disk, self.snapshots, self.logs)?;
         if survey.begins_anew {
             epochs::remove_origin(disk, self.snapshots)?;
-        } else if survey.java_entered {
+        } else if survey.other_entered {
             epochs::forget_voters(disk, self.snapshots)?;
+        }
+        if let Some(current) = survey.current {
+            entered::write(disk, self.snapshots, current.epoch)?;
         }
         // The mark is about to be rewritten. It will no longer show that something is missing.
         if survey.incomplete {

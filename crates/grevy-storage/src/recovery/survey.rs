@@ -4,6 +4,7 @@ use super::compressed::{self, Compressed};
 use super::strays::{self, Stray};
 use super::{Note, RecoveryError};
 use crate::disk::{Disk, DiskError};
+use crate::entered;
 use crate::epochs::{self, EpochError, EpochFile, Stored};
 use crate::log::{self, NEXT};
 use crate::mark::{self, End, MARK_TEMPORARY, Mark, MarkFound, Origin};
@@ -64,8 +65,8 @@ pub(super) struct Survey {
     pub(super) incomplete: bool,
     /// Whether the operator lets the server begin anew, although it had a history.
     pub(super) begins_anew: bool,
-    /// Whether a Java server has entered the current epoch, and so may have outdated Grevy's notes on the history.
-    pub(super) java_entered: bool,
+    /// Whether a Java server or version 0.1.0 has entered the current epoch, and so may have outdated the notes on the history.
+    pub(super) other_entered: bool,
     /// The last zxid that another server wrote, if that has been noted.
     pub(super) inherited: Option<Zxid>,
     pub(super) leftovers: Vec<PathBuf>,
@@ -94,7 +95,7 @@ impl Recovery<'_> {
             lost_epochs: Vec::new(),
             incomplete: incomplete::is_there(disk, self.snapshots)?,
             begins_anew: false,
-            java_entered: false,
+            other_entered: false,
             inherited: inherited::read(disk, self.snapshots)?,
             leftovers: Vec::new(),
             notes: Vec::new(),
@@ -102,7 +103,9 @@ impl Recovery<'_> {
         for file in [EpochFile::Accepted, EpochFile::Current] {
             self.read_epoch(file, &mut survey)?;
         }
-        survey.java_entered = survey.has_java_epoch();
+        let noted = entered::read(disk, self.snapshots)?.zip(survey.current);
+        survey.other_entered =
+            survey.has_java_epoch() || noted.is_some_and(|(noted, current)| noted < current.epoch);
         for name in &in_logs {
             match Name::parse(name) {
                 _ if [MARK_TEMPORARY, PROBE, log::COPY].contains(&name.as_str()) => {

@@ -771,3 +771,24 @@ fn voters_from_before_a_java_servers_epoch_are_dropped() {
         }
     }
 }
+
+#[test]
+fn voters_from_before_an_epoch_of_the_first_version_are_dropped() {
+    // That version leaves the note as it finds it, and some later ones wrote none.
+    for (is_noted, entered, origin) in [(true, 3, "0 -"), (true, 2, "7 1/1"), (false, 3, "7 1/1")] {
+        let disk = filled(5);
+        let (mut opened, _) = open_with(&disk, member()).unwrap();
+        opened.epochs.set_origin("7 1/1").unwrap();
+        opened.epochs.save(Epoch(3), Epoch(2)).unwrap();
+        let note = disk.content(path("grevy.entered")).unwrap();
+        opened.epochs.set_current(Epoch(entered)).unwrap();
+        drop(opened);
+        disk.put(path("grevy.entered"), if is_noted { &note } else { b"" });
+        for expected in [origin, "8 1:2/2"] {
+            disk.kill();
+            let mut epochs = open_with(&disk, member()).unwrap().0.epochs;
+            assert_eq!(epochs.origin(), Some(expected), "{is_noted}, {entered}");
+            epochs.set_origin("8 1:2/2").unwrap();
+        }
+    }
+}
