@@ -1,10 +1,12 @@
 //! Stores znodes, and names them by small ids.
 
+mod compaction;
 mod places;
 
 use crate::blobs::{Blob, Blobs};
 use crate::change_counts::ChangeCounts;
 use crate::children::Children;
+use crate::lengths::Lengths;
 use crate::long_data::LongData;
 use crate::prefetch::prefetch;
 use crate::short::{are_equal, copy};
@@ -167,8 +169,9 @@ impl Node {
 pub(crate) struct Arena {
     places: Places,
     blobs: Blobs,
-    /// The most bytes of data that a znode has had.
-    longest: usize,
+    /// The place that the [`compaction`] has looked at last.
+    walked: u32,
+    data_lengths: Lengths<1024>,
     pub(crate) changes: ChangeCounts,
 }
 
@@ -177,7 +180,8 @@ impl Arena {
         Self {
             places: Places::default(),
             blobs: Blobs::default(),
-            longest: 0,
+            walked: ROOT,
+            data_lengths: Lengths::default(),
             changes: ChangeCounts::default(),
         }
     }
@@ -187,9 +191,10 @@ impl Arena {
         self.places.len()
     }
 
-    /// The most bytes of data that a znode has had.
+    /// Bytes of data that no znode exceeds.
+    #[inline]
     pub(crate) fn longest(&self) -> usize {
-        self.longest
+        self.data_lengths.longest()
     }
 
     /// The memory that all znodes take up, in bytes. Lists of children are estimated.
@@ -294,13 +299,14 @@ impl Arena {
         self.changes.note_change(id, node.parent, node.place);
         let (len, keep) = (node.blob_len(), node.name_len as usize);
         let tail = data.unwrap_or_default();
-        self.longest = self.longest.max(tail.len());
+        self.data_lengths.replace(node.data_len(), tail.len());
         node.blob = self.blobs.replace_tail(node.blob, len, keep, tail);
         node.data_len = data.map_or(NULL, |data| data.len() as u32);
         let (parent, longer) = (node.parent, (keep + tail.len()) as u64);
         let longer = longer.wrapping_sub(len as u64);
         if longer != 0 {
             self.count_above(parent, 0, longer);
+            self.compact();
         }
     }
 
@@ -375,7 +381,7 @@ impl Arena {
             data_len: text.data_len,
         };
         node.set_stat(stat);
-        self.longest = self.longest.max(node.data_len());
+        self.data_lengths.add(node.data_len());
         let id = self.places.add(node);
         self.changes.note_creation();
         if parent != NO_PARENT {
@@ -394,6 +400,7 @@ impl Arena {
         let (parent, place, blob, len) = (node.parent, node.place, node.blob, node.blob_len());
         let (name_len, bytes) = (node.name_len as usize, node.data_len() as u64);
         self.count_above(parent, 1u32.wrapping_neg(), bytes.wrapping_neg());
+        self.data_lengths.remove(len - name_len);
         self.blobs.remove(blob, len);
         let family = self.node_mut(parent).extra();
         family.names_len -= name_len;
@@ -404,6 +411,7 @@ impl Arena {
         }
         self.changes.note_move(last);
         self.places.remove(id);
+        self.compact();
     }
 
     /// Whether a znode has this path (empty for the root).

@@ -3,7 +3,7 @@
 //! A znode's name and data are one string here. A separate allocation for each would cost a header,
 //! a fat pointer and a call of the allocator per znode. Slots of a few sizes avoid that: 256 of
 //! them share an allocation. Strings longer than the largest slot get their own allocation.
-//! Readers may [share](crate::LongData) the longest ones.
+//! Readers may [share](crate::LongData) the longest ones. Strings [leave](Blobs::relocate) chunks that are mostly vacant.
 
 use crate::long_data::{LongData, LongString};
 use crate::prefetch::prefetch_room;
@@ -23,6 +23,8 @@ pub(crate) struct Blobs {
     vacant_large: Vec<u32>,
     /// Bytes of all large strings. Adding up millions for each report would keep clients waiting.
     large_len: usize,
+    /// Number of slots that were given back since the last [look](Blobs::take_vacated).
+    vacated: usize,
 }
 
 impl Blobs {
@@ -112,12 +114,42 @@ impl Blobs {
     pub(crate) fn remove(&mut self, blob: Blob, len: usize) {
         match class_of(len) {
             Allocation::Empty => {}
-            Allocation::Slot(class, size) => self.classes[class].give_back(blob.0, size),
+            Allocation::Slot(class, size) => {
+                self.classes[class].give_back(blob.0, size);
+                self.vacated += 1;
+            }
             Allocation::Large => {
                 self.large[blob.0 as usize] = Large::Own(Box::default());
                 self.vacant_large.push(blob.0);
                 self.large_len -= len;
             }
+        }
+    }
+
+    /// Whether `count` slots were given back since this last returned `true`.
+    #[inline]
+    pub(crate) fn take_vacated(&mut self, count: usize) -> bool {
+        let is_reached = self.vacated >= count;
+        if is_reached {
+            self.vacated = 0;
+        }
+        is_reached
+    }
+
+    /// Whether more than half of the chunks' memory is vacant, beyond a tolerated amount.
+    pub(crate) fn is_sparse(&self) -> bool {
+        let classes = self.classes.iter();
+        let (memory, used) = classes.fold((0, 0), |(memory, used), it| {
+            (memory + it.memory, used + it.used)
+        });
+        memory > 2 * used + TOLERATED
+    }
+
+    /// Moves a string out of its chunk if less than half of that is in use. Returns the string's place.
+    pub(crate) fn relocate(&mut self, blob: Blob, len: usize) -> Blob {
+        match class_of(len) {
+            Allocation::Slot(class, size) => Blob(self.classes[class].relocate(blob.0, size)),
+            Allocation::Empty | Allocation::Large => blob,
         }
     }
 }
@@ -173,6 +205,8 @@ struct Class {
     spare: u32,
     /// Bytes of all chunks.
     memory: usize,
+    /// Bytes of the slots in use.
+    used: usize,
 }
 
 /// Memory for 256 slots; none after all became vacant and the memory was freed.
@@ -188,6 +222,9 @@ struct Chunk {
 }
 
 const SLOTS: usize = 256;
+const LARGEST_SLOT: usize = 512;
+/// Vacant bytes that are not worth moving strings. Each class may have an empty chunk, and one that is being filled.
+const TOLERATED: usize = 4 << 20;
 const NO_SLOT: u16 = u16::MAX;
 
 impl Class {
@@ -212,6 +249,7 @@ impl Class {
             }
         };
         chunk.used += 1;
+        self.used += size;
         if usize::from(chunk.used) == SLOTS {
             self.with_room.pop();
         }
@@ -249,6 +287,7 @@ impl Class {
             self.with_room.push(number);
         }
         chunk.used -= 1;
+        self.used -= size;
         let at = usize::from(slot) * size;
         chunk.bytes[at..at + 2].copy_from_slice(&chunk.vacant.to_le_bytes());
         chunk.vacant = slot;
@@ -261,6 +300,19 @@ impl Class {
             }
             self.spare = number;
         }
+    }
+
+    fn relocate(&mut self, index: u32, size: usize) -> u32 {
+        let number = index / SLOTS as u32;
+        let is_dense = usize::from(self.chunks[number as usize].used) >= SLOTS / 2;
+        if is_dense || self.roomy_chunk(size) == number {
+            return index;
+        }
+        let mut bytes = [0; LARGEST_SLOT];
+        bytes[..size].copy_from_slice(self.slot(index, size, size));
+        let moved = self.insert(&bytes[..size], &[], size);
+        self.give_back(index, size);
+        moved
     }
 
     #[inline]
@@ -297,7 +349,7 @@ fn class_of(len: usize) -> Allocation {
             let step = (len - 129) / 16;
             Allocation::Slot(16 + step, 128 + (step + 1) * 16)
         }
-        257..=512 => {
+        257..=LARGEST_SLOT => {
             let step = (len - 257) / 32;
             Allocation::Slot(24 + step, 256 + (step + 1) * 32)
         }

@@ -12,6 +12,7 @@ mod descent;
 mod digest;
 mod ephemerals;
 mod index;
+mod lengths;
 mod listing;
 mod long_data;
 mod long_lists;

@@ -8,6 +8,7 @@ use crate::ephemeral_type::EphemeralType;
 use crate::ephemerals::{Ephemerals, Sizes};
 use crate::hindsight::Hindsight;
 use crate::index::{Index, PathHasher};
+use crate::lengths::Lengths;
 use crate::quota::{QUOTA, Quotas, Uncounted};
 use crate::sessions::Sessions;
 use crate::snapshot::Progress;
@@ -62,7 +63,7 @@ pub struct Tree {
     /// Changes of usage that are not stored yet. Present only while a slice is applied.
     pub(crate) uncounted: Option<Uncounted>,
     data_size: i64,
-    longest_path: usize,
+    path_lengths: Lengths<256>,
     /// The highest number of created children, and the znode that has it.
     most_created: (u32, u32),
     /// Data and zxid of `/zookeeper/config` before the last reconfiguration that was applied.
@@ -124,7 +125,7 @@ impl Tree {
             exceeded: BTreeSet::new(),
             uncounted: None,
             data_size: 0,
-            longest_path: 0,
+            path_lengths: Lengths::default(),
             most_created: (0, ROOT),
             config_before: None,
             snapshot: None,
@@ -216,14 +217,20 @@ impl Tree {
         self.ephemerals.sizes(session).deep_levels
     }
 
-    /// The most bytes of data that a znode has had since the tree was made; no znode has more.
+    /// Bytes of data that no znode exceeds. Above 1,024, a present znode has so many.
+    #[inline]
     pub fn longest_data(&self) -> usize {
         self.arena.longest()
     }
 
-    /// The most bytes that a znode's path has had since the tree was made; no path has more.
+    /// Bytes that no znode's path exceeds. Above 256, a present path has so many.
     pub fn longest_path(&self) -> usize {
-        self.longest_path
+        self.path_lengths.longest()
+    }
+
+    /// Bytes that the paths of no `count` znodes exceed together.
+    pub fn longest_paths(&self, count: usize) -> usize {
+        self.path_lengths.most_of(count)
     }
 
     /// Finds the znode with this path; both `/` and the empty path mean the root.
@@ -460,7 +467,7 @@ impl Tree {
     pub(crate) fn register(&mut self, id: u32, stat: &StatPersisted, digest: u32, size: i64) {
         self.note_created(id, stat.cversion);
         let path_len = size as usize - self.arena.node(id).data_len();
-        self.longest_path = self.longest_path.max(path_len);
+        self.path_lengths.add(path_len);
         match self.ephemeral_type(stat.ephemeral_owner) {
             EphemeralType::Persistent => {}
             EphemeralType::Ephemeral(session) => {
@@ -479,14 +486,16 @@ impl Tree {
     /// Notes a new znode in everything that depends on its path. Does nothing unless [`has_meaning`].
     pub(crate) fn register_path(&mut self, id: u32, path: &str) {
         // The size of a path that is not ASCII is less than its bytes.
-        self.longest_path = self.longest_path.max(path.len());
+        self.path_lengths
+            .replace(size(path, None) as usize, path.len());
         self.quotas.created(path, ());
         self.update_foreign(id, path);
     }
 
     /// Notes how many children a znode has had.
     pub(crate) fn note_created(&mut self, id: u32, cversion: i32) {
-        if cversion.cast_unsigned() > self.most_created.0 {
+        // A counter that has passed all negative numbers begins anew.
+        if cversion.cast_unsigned() > self.most_created.0 || id == self.most_created.1 {
             self.most_created = (cversion.cast_unsigned(), id);
         }
     }
@@ -515,6 +524,7 @@ impl Tree {
             }
         }
         self.data_size -= size(path, self.arena.data(id));
+        self.path_lengths.remove(path.len());
         self.quotas.deleted(path);
         self.index.remove(self.hash(path), id);
         self.arena.remove(id);

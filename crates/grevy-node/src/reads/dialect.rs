@@ -344,9 +344,10 @@ fn expected_of_part<W>(
             let request = Recursive::decode(reader)?;
             let top = view.tree.get(&request.path);
             let below = top.map_or(0, |top| top.descendant_count());
-            let longest = view.tree.longest_path() + size_of::<i32>();
-            let each = longest.max(request.path.len() + LIST_ENTRY);
-            let told = below.min(request.limit()).saturating_mul(each);
+            let count = below.min(request.limit());
+            let longest = view.tree.longest_paths(count);
+            let told = (longest.saturating_add(count * size_of::<i32>()))
+                .max(count.saturating_mul(request.path.len() + LIST_ENTRY));
             // Znodes that may not be read take time, too, and do not count towards the client's limit.
             let searched = (below * LIST_ENTRY).min(view.config.output_high_water);
             STAT + own + told.min(view.config.output_limit) + searched

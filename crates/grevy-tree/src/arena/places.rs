@@ -78,6 +78,15 @@ impl Places {
         node.is_some_and(|node| node.parent != VACANT)
     }
 
+    /// The place behind `id`, and the first one behind the last. A chunk without memory counts as one place.
+    pub(super) fn after(&self, id: u32) -> u32 {
+        let (number, place) = (id as usize / CHUNK, id as usize % CHUNK);
+        match place + 1 < self.chunks[number].nodes.len() {
+            true => id + 1,
+            false => ((number + 1) % self.chunks.len() * CHUNK) as u32,
+        }
+    }
+
     /// Returns a znode, which must exist.
     #[inline]
     pub(super) fn get(&self, id: u32) -> &Node {
