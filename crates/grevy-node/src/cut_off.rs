@@ -5,6 +5,7 @@
 //! leader. A learner counts as cut off if those that tell nothing are a quorum together with the leader.
 //!
 //! A quorum may also have left the leader, whose end a follower has missed. That follower leaves, too, so that its clients can stay.
+//! The same holds if the leader's own server takes part in an election again, for example on another machine.
 
 use crate::clients::Clients;
 use crate::connection::CloseReason;
@@ -83,14 +84,22 @@ impl Node {
         }
     }
 
-    /// Leaves a silent leader that a quorum has left, or judges the silence.
+    /// Leaves a silent leader that has ended, or judges the silence.
     pub(crate) fn look_at_silence(&mut self, now: Now, clients: &impl Clients) {
         if self.silence_due().is_none_or(|due| now.time < due) {
             return;
         }
         let has_left = |it| self.left_leader.contains(&it);
-        if self.peer.direct_leader().is_some() && self.peer.members().is_quorum(has_left) {
-            let why = "the leader is silent, and a quorum has left that leader";
+        let why = match self.peer.direct_leader() {
+            Some(_) if self.peer.members().is_quorum(has_left) => {
+                Some("the leader is silent, and a quorum has left that leader")
+            }
+            Some(leader) if has_left(leader) => {
+                Some("the leader is silent, and its server says that it no longer leads")
+            }
+            _ => None,
+        };
+        if let Some(why) = why {
             self.peer.step_down(now.time, why);
             return self.follow_up(now);
         }

@@ -151,6 +151,8 @@ pub struct Peer {
     unanswered_joins: u32,
     /// When this server found its leader.
     found_at: Time,
+    /// Whether that leader was elected with this server, and not established before.
+    is_elector: bool,
     unreachable: Unreachable,
     /// The time until which this server lets others lead, because its electors did not reach it.
     yields_until: Option<Time>,
@@ -335,6 +337,7 @@ impl Peer {
             failed_joins: 0,
             unanswered_joins: 0,
             found_at: Time(0),
+            is_elector: false,
             unreachable: Unreachable::default(),
             yields_until: None,
             refusals: None,
@@ -561,6 +564,7 @@ impl Peer {
                     if !established_elsewhere {
                         self.warn_of_remains(vote.leader, vote.zxid);
                     }
+                    self.is_elector = !established_elsewhere;
                     self.elected(now, vote, supporters);
                 }
                 ElectionOutput::NewConfiguration {

@@ -39,7 +39,9 @@ pub(crate) struct SnapshotStall {
     pub lasted: Duration,
     /// Whether this server has just ended its role because of this disk.
     pub has_made_way: bool,
-    /// Number of times that this server has made way.
+    /// Whether a stall has outlasted the first limit since the last snapshot for learners was written.
+    pub is_slow: bool,
+    /// Number of times that this server has made way since it last wrote such a snapshot in time.
     times: u32,
     /// Number of snapshots for learners that have failed in a row.
     failures: u32,
@@ -57,6 +59,9 @@ impl SnapshotStall {
     pub fn note_end(&mut self, written: bool) {
         self.failures = if written { 0 } else { self.failures + 1 };
         self.has_just_failed = !written;
+        if written && !core::mem::take(&mut self.is_slow) {
+            self.times = 0;
+        }
     }
 
     /// Returns the number of failures in a row, if a new one has made them too many. The limit doubles like that for a stall.
@@ -69,5 +74,24 @@ impl SnapshotStall {
     pub fn make_way(&mut self) {
         (self.has_made_way, self.failures) = (true, 0);
         self.times += 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_that_is_written_in_time_restores_the_first_limit() {
+        let limit = Duration::from_secs(10);
+        let mut stall = SnapshotStall::default();
+        stall.make_way();
+        stall.make_way();
+        (stall.lasted, stall.is_slow) = (limit * 2, true);
+        let is_exceeded = [true, false, true].map(|written| {
+            stall.note_end(written);
+            stall.exceeds(limit)
+        });
+        assert_eq!(is_exceeded, [false, false, true]);
     }
 }

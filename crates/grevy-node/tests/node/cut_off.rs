@@ -3,8 +3,9 @@
 use crate::cluster::{Cluster, TICK};
 use crate::turns::{OBSERVER, started};
 use grevy_node::ClientId;
+use grevy_proto::election::{Notification, PeerState};
 use grevy_proto::quorum::{ECHO, Packet};
-use grevy_proto::{OpCode, SessionId};
+use grevy_proto::{OpCode, ServerId, SessionId, Zxid};
 
 /// Opens a session with a timeout of so many ticks.
 pub fn open(cluster: &mut Cluster, at: usize, ticks: u32) -> (ClientId, SessionId) {
@@ -329,4 +330,28 @@ fn a_silent_java_leader_is_told_of_live_sessions_only() {
     cluster.finish_all();
     let is_open = [live, dead].map(|it| cluster.knows_session(leader, it));
     assert_eq!(is_open, [true, false]);
+}
+
+/// The leader's machine may have vanished, or a second server may have got its id by mistake.
+#[test]
+fn a_follower_leaves_a_leader_whose_server_looks_again_only_if_that_leader_is_silent() {
+    for is_silent in [false, true] {
+        let (mut cluster, [leader, at, _]) = started(|it| it.sync_limit = 60);
+        if is_silent {
+            cluster.held_up.insert((leader, at));
+        }
+        let id = ServerId(leader as i64 + 1);
+        let looks = Notification {
+            state: PeerState::Looking,
+            leader: id,
+            zxid: Zxid::ZERO,
+            round: 1,
+            epoch: 1,
+            version: 2,
+            config: None,
+        };
+        cluster.call(at, |node, now, _, _| node.election_message(now, id, &looks));
+        cluster.run_for(TICK * 2);
+        assert_eq!(cluster.serves(at), !is_silent);
+    }
 }

@@ -30,28 +30,42 @@ pub async fn connect(addresses: &[HostPort], limit: Duration) -> io::Result<TcpS
 /// Time after which other addresses are tried beside the first ones.
 const HEAD_START: Duration = Duration::from_millis(500);
 
+/// Pause before another attempt at first addresses that have refused.
+const AFTER_REFUSAL: Duration = Duration::from_millis(100);
+
 /// Connects like [`connect`], and later also tries the less likely addresses.
 ///
 /// # Errors
 /// That of the first addresses, if no address answers within `limit`.
 pub async fn connect_to_any(addresses: &Addresses, limit: Duration) -> io::Result<TcpStream> {
-    let first = connect(&addresses.first, limit);
+    let first = async |pause| {
+        if let Some(pause) = pause {
+            tokio::time::sleep(pause).await;
+        }
+        connect(&addresses.first, limit).await
+    };
     let then = async {
         tokio::time::sleep(HEAD_START).await;
         connect(&addresses.then, limit).await
     };
-    let (mut first, mut then) = (pin!(first), pin!(then));
-    let mut are_more = !addresses.then.is_empty();
+    let (mut attempt, mut then) = (pin!(first(None)), pin!(then));
+    let (mut are_more, mut refusal) = (!addresses.then.is_empty(), None);
     loop {
         tokio::select! {
             biased;
-            done = &mut first => return match done {
-                Err(error) if are_more => then.await.map_err(|_| error),
-                done => done,
+            done = &mut attempt => match done {
+                // A leader may open its port late, and the other addresses may be silent.
+                Err(error) if are_more && error.kind() == io::ErrorKind::ConnectionRefused => {
+                    refusal = Some(error);
+                    attempt.set(first(Some(AFTER_REFUSAL)));
+                }
+                Err(error) if are_more => return then.await.map_err(|_| error),
+                done => return done,
             },
-            done = &mut then, if are_more => match done {
-                Ok(stream) => return Ok(stream),
-                Err(_) => are_more = false,
+            done = &mut then, if are_more => match (done, refusal.take()) {
+                (Ok(stream), _) => return Ok(stream),
+                (Err(_), Some(refusal)) => return Err(refusal),
+                (Err(_), None) => are_more = false,
             },
         }
     }
@@ -183,6 +197,27 @@ mod tests {
             error.to_string().starts_with(&nobody.to_string()),
             "{error}"
         );
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn a_silent_second_address_does_not_delay_a_port_that_opens_late() {
+        // Linux drops further attempts while the queue of a listener is full.
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        SockRef::from(&silent).listen(0).unwrap();
+        let _queued = std::net::TcpStream::connect(silent.local_addr().unwrap()).unwrap();
+        let late = crate::sockets::open(([127, 0, 0, 1], 0).into(), false).unwrap();
+        let place = late.local_addr().unwrap().as_socket().unwrap();
+        let addresses = Addresses {
+            first: vec![address(&place.to_string())],
+            then: vec![address(&silent.local_addr().unwrap().to_string())],
+        };
+        let open = async {
+            tokio::time::sleep(HEAD_START).await;
+            late.listen(1).unwrap();
+        };
+        let (stream, ()) = tokio::join!(connect_to_any(&addresses, LOOKUP), open);
+        assert_eq!(stream.unwrap().peer_addr().unwrap(), place);
     }
 
     #[tokio::test]

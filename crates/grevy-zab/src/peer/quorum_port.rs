@@ -1,6 +1,6 @@
 //! Connections of the quorum port, and the packets on them that are not about sessions.
 
-use super::{MAX_PARKED, Peer, ROOM_PAUSE, Role, Unreachable};
+use super::{MAX_PARKED, Peer, ROOM_PAUSE, Role, Unreachable, wait_after};
 use crate::output::{LinkId, Output};
 use crate::time::Time;
 use alloc::format;
@@ -16,6 +16,9 @@ fn introduced(first: &Option<Packet>) -> Option<ServerId> {
         _ => None,
     }
 }
+
+/// Number of quick ends without an answer that changed votes explain. A proxy without its server causes any number.
+const CHANGED_VOTES: u32 = 7;
 
 impl Peer {
     /// Handles a new connection to this server's quorum port.
@@ -120,7 +123,12 @@ impl Peer {
     fn look_without(&mut self, now: Time, server: ServerId, why: String) {
         // No attempt takes longer unless this server has stood still, for which the leader is not to blame.
         let tried_for = (now - self.found_at).min(self.common.agreement() * 2);
-        let pause = (tried_for + self.election.finalize_wait) * 2;
+        let pause = (tried_for
+            + self
+                .election
+                .finalize_wait
+                .max(wait_after(self.unanswered_joins)))
+            * 2;
         let until = now + pause.min(self.common.timing.init);
         self.unreachable.failed(server, until);
         self.look(now, why);
@@ -219,7 +227,18 @@ impl Peer {
                         server.0
                     );
                     self.look_without(now, server, text);
-                } else if !learner.plan_redial(&mut self.common, now, self.found_at) {
+                } else if learner.plan_redial(&mut self.common, now, self.found_at) {
+                    // The leader gets another attempt.
+                } else if learner.is_unanswered()
+                    && self.is_elector
+                    && self.unanswered_joins >= CHANGED_VOTES
+                {
+                    let text = format!(
+                        "server {} keeps closing connections to its {port} without an answer. Check its log, and any proxy before that port",
+                        server.0
+                    );
+                    self.look_without(now, server, text);
+                } else {
                     self.unreachable = Unreachable::default();
                     let why = match server {
                         server if server == learner.leader => {

@@ -40,6 +40,7 @@ impl Peer {
     /// Reports for how long a snapshot has waited for one operation of its disk. Zero: the disk works again.
     pub fn snapshot_stalled(&mut self, lasted: Duration) {
         self.common.snapshot_stall.lasted = lasted;
+        self.common.snapshot_stall.is_slow |= lasted > self.common.timing.sync;
     }
 
     /// Whether the storage is cutting or replacing the history. The state must not be read meanwhile.

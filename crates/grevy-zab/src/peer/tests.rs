@@ -350,6 +350,30 @@ fn pauses_after_failed_joins(peer: &mut Peer) -> Vec<u128> {
     pauses
 }
 
+#[test]
+fn an_elected_server_whose_port_keeps_closing_is_left_out() {
+    let (mut peer, mut now) = (start(1), Time(0));
+    let mut attempts = 0;
+    while peer.unreachable.left_out(now).is_none() {
+        attempts += 1;
+        assert!(attempts < 12, "the server is elected again and again");
+        while !matches!(peer.role, Role::Learning(_)) {
+            let mut vote = says(PeerState::Looking, 3);
+            vote.round = peer.round;
+            for from in [2, 3] {
+                peer.handle_notification(now, ServerId(from), &vote);
+            }
+            if !matches!(peer.role, Role::Learning(_)) {
+                now = peer.next_timeout().unwrap();
+                peer.handle_timeout(now);
+            }
+        }
+        peer.link_dialled(now, LinkId(1));
+        peer.link_lost(now, LinkId(1));
+    }
+    assert_eq!(attempts, 9);
+}
+
 /// Perhaps nobody can reach the server, though all hear it: the others do without it for a while.
 #[test]
 fn a_leader_that_cannot_be_reached_twice_is_left_out_for_a_while() {
