@@ -1,6 +1,7 @@
 """Servers and clients beside name servers that are down or slow."""
 
 import os
+import socket
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
@@ -10,6 +11,7 @@ from harness.disks import preloaded
 from harness.ports import free_port
 from harness.waiting import wait_until
 from test_busy_network import own_network  # noqa: F401
+from test_ensemble_scenes import log_from_now
 from test_rolling_restarts import may_stop
 
 ADDRESS = "10.0.0.1"
@@ -42,6 +44,47 @@ def test_a_quorum_forms_again_while_the_name_servers_are_down(names, new_server)
         server.wait()
     names.unlink()
     servers[0].restart()
+
+
+def test_a_name_with_both_kinds_of_addresses_is_served_at_both(names, new_server):
+    try:
+        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+    except OSError:
+        pytest.skip("this machine has no IPv6")
+    # The system prefers the first address, and Java the second.
+    names.write_text("::1 127.0.0.1")
+    quorum, election, admin = free_port(), free_port(), free_port()
+    config = {"server.1": f"zk.test:{quorum}:{election}", "standaloneEnabled": "false", "clientPortAddress": "zk.test"}
+    config |= {"admin.enableServer": "true", "admin.serverAddress": "zk.test", "admin.serverPort": str(admin)}
+    server = new_server(kind="grevy", config=config)
+    server.data.mkdir(exist_ok=True)
+    (server.data / "myid").write_text("1")
+    server.environment = with_names(names)
+    server.start()
+    for host in ("::1", "127.0.0.1"):
+        for port in (server.port, quorum, election):
+            socket.create_connection((host, port)).close()
+        with socket.create_connection((host, admin), timeout=20) as http:
+            http.sendall(b"GET /health HTTP/1.0\r\n\r\n")
+            assert b" 200 " in http.recv(100)
+
+
+def test_a_server_takes_part_in_no_election_while_it_looks_up_its_admin_address(new_ensemble, tmp_path):
+    ensemble = new_ensemble("grevy", "grevy", "grevy").start_led_by(3)
+    for sid in ensemble.ids:
+        ensemble.kill(sid)
+    file = tmp_path / "names"
+    os.mkfifo(file)
+    ensemble[3].environment = with_names(file)
+    ensemble[3].config |= {"admin.enableServer": "true", "admin.serverAddress": "zk3.test"}
+    log = log_from_now(ensemble[3])
+    ensemble[3].spawn()
+    # The lookup lasts until the pipe is closed.
+    with file.open("w"):
+        ensemble[1].spawn()
+        ensemble[2].spawn()
+        wait_until(lambda: "leader" in (ensemble.mode(1), ensemble.mode(2)), "a leader among the others")
+        assert "election connection" not in log()
 
 
 def test_a_new_name_for_clients_leaves_their_port_open_until_it_is_found(names, new_server):

@@ -1,4 +1,4 @@
-/* Stands in for name servers. Load it with LD_PRELOAD. Each name that ends with ".test" has the address in the file that
+/* Stands in for name servers. Load it with LD_PRELOAD. Each name that ends with ".test" has the one or two addresses in the file that
  * the variable NAMES names. Without that file, the name servers are down. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -17,8 +17,15 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *hi
     if (!file) {
         return EAI_AGAIN;
     }
-    char address[64];
-    int count = fscanf(file, "%63s", address);
+    char first[64], second[64];
+    int count = fscanf(file, "%63s %63s", first, second);
     fclose(file);
-    return count == 1 ? real(address, service, hints, found) : EAI_NONAME;
+    int error = count >= 1 ? real(first, service, hints, found) : EAI_NONAME;
+    if (error || count < 2) {
+        return error;
+    }
+    while (*found) {
+        found = &(*found)->ai_next;
+    }
+    return real(second, service, hints, found);
 }

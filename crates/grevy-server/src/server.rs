@@ -157,6 +157,8 @@ impl Server {
         let startup = recovered.startup;
         startup.report(&parts.metrics, &parts.storage.snapshots);
         log_thread::announce(&parts.config);
+        // Lookups may take long, and a server must not be elected before it can run its timers.
+        let endpoints = Endpoints::bind(&parts.config);
         let helpers = Helpers {
             snapshotter: Snapshotter::start_thread(parts.storage.clone())?,
             // A server without a number may get any when it joins an ensemble, so it only corrects an earlier note.
@@ -182,7 +184,6 @@ impl Server {
         if let Some(address) = self::address(&linearizable_listeners)? {
             info!("clients whose reads are never stale are served at {address}");
         }
-        let endpoints = Endpoints::bind(&parts.config);
         let server = Self {
             parts,
             endpoints,
@@ -431,12 +432,13 @@ fn bind(listen: Option<&Listen>) -> Result<Vec<Socket>, StartError> {
     let Some(listen) = listen else {
         return Ok(Vec::new());
     };
-    let address = port::resolve(listen).map_err(|error| StartError::Address {
+    let named = port::addresses(listen).map_err(|error| StartError::Address {
         listen: listen.clone(),
         error,
     })?;
+    let address = named.first;
     port::warn_of_local_name(listen, address);
-    listener::bind(address).map_err(|(address, error)| StartError::Bind { address, error })
+    listener::bind_named(named).map_err(|error| StartError::Bind { address, error })
 }
 
 /// The address that the sockets share.

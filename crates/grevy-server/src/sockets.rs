@@ -2,7 +2,7 @@
 
 use socket2::{Domain, Socket, Type};
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
 
 /// Connections that may wait to be accepted at ports that are not for clients.
@@ -28,6 +28,45 @@ pub fn everywhere<T>(port: u16, bind: impl Fn(SocketAddr) -> io::Result<T>) -> i
             bind((Ipv4Addr::UNSPECIFIED, port).into())
         }
         other => other,
+    }
+}
+
+/// The addresses of a name to listen on. The system prefers IPv6 and Java prefers IPv4, so callers may come to either.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Named {
+    /// The address that the system prefers.
+    pub first: SocketAddr,
+    /// The first address of the other kind.
+    pub other: Option<SocketAddr>,
+}
+
+impl From<SocketAddr> for Named {
+    fn from(first: SocketAddr) -> Self {
+        Self { first, other: None }
+    }
+}
+
+impl Named {
+    pub fn look_up(host: &str, port: u16) -> io::Result<Self> {
+        let mut found = (host, port).to_socket_addrs()?;
+        let none = || io::Error::other("the name has no address");
+        let first = found.next().ok_or_else(none)?;
+        // The system would choose another port for each address.
+        let other = found.find(|it| it.is_ipv4() != first.is_ipv4() && port != 0);
+        Ok(Self { first, other })
+    }
+
+    /// Binds both addresses. One is enough, unless another program has the first.
+    pub fn bind<T>(
+        &self,
+        bind: impl Fn(SocketAddr) -> io::Result<T>,
+    ) -> io::Result<(T, Option<T>)> {
+        let other = || bind(self.other?).ok();
+        match bind(self.first) {
+            Ok(first) => Ok((first, other())),
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => Err(error),
+            Err(error) => Ok((other().ok_or(error)?, None)),
+        }
     }
 }
 
@@ -80,6 +119,32 @@ pub(crate) fn limit_output(socket: &tokio::net::TcpStream, bytes: u32) {
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
+
+    #[test]
+    fn one_address_of_a_name_is_enough_unless_the_first_is_taken() {
+        use io::ErrorKind::{AddrInUse, AddrNotAvailable};
+        let [first, other] = ["[::1]:1", "127.0.0.1:1"].map(|it| it.parse().unwrap());
+        let named = Named {
+            first,
+            other: Some(other),
+        };
+        for (refused, kind, expected) in [
+            (&[][..], AddrInUse, Ok((first, Some(other)))),
+            (&[other], AddrInUse, Ok((first, None))),
+            (&[first], AddrNotAvailable, Ok((other, None))),
+            (&[first], AddrInUse, Err(AddrInUse)),
+            (&[first, other], AddrNotAvailable, Err(AddrNotAvailable)),
+        ] {
+            let bound = named.bind(|it| {
+                if refused.contains(&it) {
+                    Err(kind.into())
+                } else {
+                    Ok(it)
+                }
+            });
+            assert_eq!(bound.map_err(|it| it.kind()), expected);
+        }
+    }
 
     #[test]
     fn a_silent_first_address_leaves_time_for_the_second() {

@@ -37,6 +37,8 @@ pub(super) struct Peer(pub SocketAddr);
 #[derive(Debug)]
 pub(super) struct Port {
     pub listener: std::net::TcpListener,
+    /// The socket for the name's [other address](crate::sockets::Named).
+    pub other: Option<std::net::TcpListener>,
     /// `None`: the port takes plain HTTP alone.
     pub encryption: Option<Arc<Encryption>>,
 }
@@ -46,21 +48,29 @@ pub(super) struct Port {
 pub(super) async fn run(port: Option<Port>, router: Router, idle: Duration, parts: &Arc<Parts>) {
     let Some(Port {
         listener,
+        other,
         encryption,
     }) = port
     else {
         return;
     };
-    let listener = match TcpListener::from_std(listener) {
-        Ok(listener) => listener,
-        Err(error) => return warn!("the admin server cannot start: {error}"),
+    let other = other.map(TcpListener::from_std).transpose();
+    let (listener, other) = match (TcpListener::from_std(listener), other) {
+        (Ok(listener), Ok(other)) => (listener, other),
+        (Err(error), _) | (_, Err(error)) => {
+            return warn!("the admin server cannot start: {error}");
+        }
     };
     let places = Arc::new(Semaphore::new(OpenFiles::allowed().at_each_port()));
     let crowded = watch::Sender::new(false);
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
-        match listener.accept().await {
+        let accepted = tokio::select! {
+            accepted = listener.accept() => accepted,
+            Some(accepted) = async { Some(other.as_ref()?.accept().await) } => accepted,
+        };
+        match accepted {
             Ok((stream, peer)) => {
                 let peer = canonical(peer);
                 crowded.send_replace(places.available_permits() == 0);

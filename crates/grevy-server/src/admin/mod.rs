@@ -261,12 +261,13 @@ fn open(listen: &Listen, tls: Option<(&AdminTls, &str)>, what: &str, key: &str) 
         }
     };
     match bind(listen) {
-        Ok(listener) => {
+        Ok((listener, other)) => {
             let address = listener.local_addr();
             let address = address.map_or(listen.to_string(), |address| address.to_string());
             info!("{what}: {scheme}://{address}");
             Some(Port {
                 listener,
+                other,
                 encryption,
             })
         }
@@ -280,10 +281,10 @@ fn open(listen: &Listen, tls: Option<(&AdminTls, &str)>, what: &str, key: &str) 
     }
 }
 
-fn bind(listen: &Listen) -> io::Result<TcpListener> {
+fn bind(listen: &Listen) -> io::Result<(TcpListener, Option<TcpListener>)> {
     match listen.is_every_address() {
-        true => sockets::everywhere(listen.port, sockets::listen_at),
-        false => port::resolve(listen).and_then(sockets::listen_at),
+        true => Ok((sockets::everywhere(listen.port, sockets::listen_at)?, None)),
+        false => port::addresses(listen)?.bind(sockets::listen_at),
     }
 }
 

@@ -5,7 +5,7 @@ use crate::clients::entrance::Entrance;
 use crate::clients::shared::Shared;
 use crate::clients::workers::Accepted;
 use crate::open_files;
-use crate::sockets::{canonical, everywhere, is_about_one_connection, open};
+use crate::sockets::{Named, canonical, everywhere, is_about_one_connection, open};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use socket2::Socket;
 use std::io;
@@ -33,6 +33,13 @@ pub fn bind(address: SocketAddr) -> Result<Vec<Socket>, (SocketAddr, io::Error)>
         false => bind(address),
     };
     bound.map_err(|error| (address, error))
+}
+
+/// Like [`bind`], for the addresses of a name.
+pub(crate) fn bind_named(named: Named) -> io::Result<Vec<Socket>> {
+    let (mut sockets, other) = named.bind(|address| bind(address).map_err(|(_, error)| error))?;
+    sockets.extend(other.into_iter().flatten());
+    Ok(sockets)
 }
 
 /// Starts to listen; `backlog` connections may wait at each socket.

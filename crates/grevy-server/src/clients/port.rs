@@ -6,10 +6,11 @@ use crate::clients::listener;
 use crate::clients::shared::Shared;
 use crate::clients::workers::Accepted;
 use crate::config::{Clients, Config, Listen};
+use crate::sockets::Named;
 use grevy_node::CloseReason;
 use std::collections::BTreeSet;
 use std::io;
-use std::net::{IpAddr, SocketAddr, TcpListener, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,8 +29,8 @@ pub struct ClientListener {
     shared: Arc<Shared>,
     workers: Vec<UnboundedSender<Accepted>>,
     here: Option<Listen>,
-    /// The address of the last socket, so that going back there needs no name server.
-    bound: Option<SocketAddr>,
+    /// The addresses of the last sockets, so that going back there needs no name server.
+    bound: Option<Named>,
     accepting: JoinSet<()>,
     /// The numbers that the port has had. Connections outlast a move.
     numbers: BTreeSet<u16>,
@@ -61,7 +62,10 @@ impl ClientListener {
     fn accept(&mut self, sockets: Vec<TcpListener>) -> io::Result<JoinSet<()>> {
         let protocol = protocol(&self.shared.config.clients);
         let mut accepting = JoinSet::new();
-        self.bound = sockets.first().map(TcpListener::local_addr).transpose()?;
+        let first = sockets.first().map(TcpListener::local_addr).transpose()?;
+        let last = sockets.last().map(TcpListener::local_addr).transpose()?;
+        let other = last.filter(|_| last != first);
+        self.bound = first.map(|first| Named { first, other });
         for socket in sockets {
             self.numbers.insert(socket.local_addr()?.port());
             let socket = tokio::net::TcpListener::from_std(socket)?;
@@ -117,10 +121,10 @@ impl ClientListener {
     }
 
     /// Moves the port. Open connections stay.
-    async fn move_to(&mut self, wanted: Listen, address: SocketAddr) {
+    async fn move_to(&mut self, wanted: Listen, address: Named) {
         let is_same = |here: &Listen| match wanted.is_every_address() {
             true => here.port == wanted.port && here.is_every_address(),
-            false => self.bound == Some(address),
+            false => self.bound.is_some_and(|it| it.first == address.first),
         };
         if self.here.as_ref().is_some_and(is_same) {
             self.here = Some(wanted);
@@ -151,8 +155,8 @@ impl ClientListener {
         }
     }
 
-    async fn listen(&mut self, address: SocketAddr) -> io::Result<SocketAddr> {
-        let sockets = listener::bind(address).map_err(|(_, error)| error)?;
+    async fn listen(&mut self, named: Named) -> io::Result<SocketAddr> {
+        let sockets = listener::bind_named(named)?;
         let sockets = listener::listen(sockets, self.shared.config.clients.backlog)?;
         let address = sockets.first().map(TcpListener::local_addr);
         let address = address.unwrap_or_else(|| Err(io::Error::other("there is no socket")))?;
@@ -175,11 +179,11 @@ pub fn protocol(clients: &Clients) -> Protocol {
 }
 
 /// Looks up the address until it is found. The name servers may be down, or learn of a new name late.
-async fn look_up(listen: Listen) -> SocketAddr {
+async fn look_up(listen: Listen) -> Named {
     let mut is_told = false;
     loop {
         let name = listen.clone();
-        let found = tokio::task::spawn_blocking(move || resolve(&name)).await;
+        let found = tokio::task::spawn_blocking(move || addresses(&name)).await;
         match found.map_err(io::Error::other).flatten() {
             Ok(address) => return address,
             Err(why) if !std::mem::replace(&mut is_told, true) => error!(
@@ -192,23 +196,23 @@ async fn look_up(listen: Listen) -> SocketAddr {
     }
 }
 
-fn every_address(listen: &Listen) -> Option<SocketAddr> {
+fn every_address(listen: &Listen) -> Option<Named> {
     let every = SocketAddr::from(([0, 0, 0, 0], listen.port));
-    listen.is_every_address().then_some(every)
+    listen.is_every_address().then_some(every.into())
 }
 
-/// Looks up the address to listen on.
+/// Looks up the first address to listen on.
 ///
 /// # Errors
 /// If the name has no address.
 pub fn resolve(listen: &Listen) -> io::Result<SocketAddr> {
-    if let Some(every) = every_address(listen) {
-        return Ok(every);
-    }
+    Ok(addresses(listen)?.first)
+}
+
+/// Looks up the addresses to listen on.
+pub(crate) fn addresses(listen: &Listen) -> io::Result<Named> {
     let host = listen.host.as_deref().unwrap_or("0.0.0.0");
-    let mut addresses = (host, listen.port).to_socket_addrs()?;
-    let none = || io::Error::other("the name has no address");
-    addresses.next().ok_or_else(none)
+    every_address(listen).map_or_else(|| Named::look_up(host, listen.port), Ok)
 }
 
 /// Warns that clients elsewhere cannot connect, because the configured name means this machine

@@ -2,11 +2,11 @@
 
 use super::LearnerPort;
 use super::roster::RosterEntry;
-use crate::sockets;
+use crate::sockets::{self, Named};
 use grevy_proto::HostPort;
 use std::future::Future;
 use std::io;
-use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
+use std::net::TcpListener;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tracing::{info, warn};
@@ -68,18 +68,13 @@ impl ListenAddress {
         all
     }
 
-    fn bind(&self) -> io::Result<TcpListener> {
+    fn bind(&self) -> io::Result<(TcpListener, Option<TcpListener>)> {
+        let HostPort { host, port } = &self.host_port;
         match self.everywhere {
-            true => sockets::everywhere(self.host_port.port, sockets::listen_at),
-            false => resolve(&self.host_port).and_then(sockets::listen_at),
+            true => Ok((sockets::everywhere(*port, sockets::listen_at)?, None)),
+            false => Named::look_up(host, *port)?.bind(sockets::listen_at),
         }
     }
-}
-
-fn resolve(address: &HostPort) -> io::Result<SocketAddr> {
-    let mut found = (&*address.host, address.port).to_socket_addrs()?;
-    let none = || io::Error::other("the name has no address");
-    found.next().ok_or_else(none)
 }
 
 /// The addresses at the start, with their sockets.
@@ -124,7 +119,14 @@ impl Sockets {
         let (mut bound, mut missing) = (Vec::new(), Vec::new());
         for address in addresses {
             match address.bind() {
-                Ok(socket) => bound.push((address.clone(), socket)),
+                Ok((first, other)) => {
+                    bound.extend(
+                        [first]
+                            .into_iter()
+                            .chain(other)
+                            .map(|it| (address.clone(), it)),
+                    );
+                }
                 Err(error) => missing.push((address.clone(), error)),
             }
         }
@@ -215,12 +217,16 @@ where
         tokio::time::sleep(pause).await;
         let here = address.clone();
         match tokio::task::spawn_blocking(move || here.bind()).await {
-            Ok(Ok(socket)) => {
+            Ok(Ok((first, other))) => {
                 info!(
                     "now also listening on {} for other servers",
                     address.host_port
                 );
-                return accept(address.port, socket).await;
+                let first = accept(address.port, first);
+                return match other.map(|it| accept(address.port, it)) {
+                    Some(other) => _ = tokio::join!(first, other),
+                    None => first.await,
+                };
             }
             Ok(Err(error)) if pause.is_zero() => warn_of(&address, &error),
             Ok(Err(_)) => {}
