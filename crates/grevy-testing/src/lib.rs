@@ -14,3 +14,6 @@ pub use test_server::TestServer;
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/programming.md")]
 struct Programming;
+
+/// The name of [`TestServer`] in version 0.1.0.
+pub type Place = TestServer;

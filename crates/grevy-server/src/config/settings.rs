@@ -205,6 +205,11 @@ impl Settings {
                     });
                     match instead {
                         Some(instead) => report.warn(origin, name, instead.text),
+                        None if self.is_for_unused_tls(key) => report.warn(
+                            origin,
+                            name,
+                            "has no effect: without a key store, TLS is off".to_owned(),
+                        ),
                         None => report.error(
                             origin,
                             name,
@@ -217,6 +222,14 @@ impl Settings {
                 }
             }
         }
+    }
+
+    /// Whether a key is for the TLS of clients or of servers, and that side has no key store.
+    fn is_for_unused_tls(&self, key: &Key) -> bool {
+        let side = ["ssl.quorum.", "ssl."]
+            .into_iter()
+            .find(|it| key.name.starts_with(it));
+        side.is_some_and(|side| self.get(&format!("{side}keyStore.location")).is_none())
     }
 
     fn add(
@@ -472,6 +485,11 @@ mod tests {
                 "zoo.cfg:1: server.realm: has no effect: clients read it, not servers",
             ),
             (
+                "ssl.quorum.ocsp=true\nssl.keyStore.location=a",
+                &[],
+                "zoo.cfg:1: ssl.quorum.ocsp: has no effect: without a key store, TLS is off",
+            ),
+            (
                 "ssl.ocsp=no",
                 &[],
                 "zoo.cfg:1: ssl.ocsp: \"no\" is neither true nor false; false is used, as in ZooKeeper",
@@ -492,7 +510,7 @@ mod tests {
         let cases: &[(&str, &[&str], String)] = &[
             ("a=\\u12", &[], "zoo.cfg:1: \\u12 is not a character; write \\u and four hex digits, or \\\\u for the text".into()),
             ("", &["--port"], "--port: is not an argument of the server; write -Dname=value for a setting".into()),
-            ("ssl.ocsp=TRUE", &[], format!("zoo.cfg:1: ssl.ocsp: {}", refused.replace("TLS", "OCSP, for which each handshake waits for the authority (ssl.crl=true and ssl.quorum.crl=true use revocation lists instead)"))),
+            ("ssl.ocsp=TRUE\nssl.keyStore.location=a", &[], format!("zoo.cfg:1: ssl.ocsp: {}", refused.replace("TLS", "OCSP, for which each handshake waits for the authority (ssl.crl=true and ssl.quorum.crl=true use revocation lists instead)"))),
         ];
         for (text, arguments, expected) in cases {
             let (_, report) = read(text, arguments);

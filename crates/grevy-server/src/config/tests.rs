@@ -500,7 +500,7 @@ fn the_direct_form() {
 fn all_errors_are_reported_at_once() {
     let error = load_with(
         "tickTime=abc\nclientPort=99999\nmaxClientCnxns=many\nautopurge.purgeInterval=1w\n\
-         forceSync=maybe\nstandaloneEnabled=1\nssl.ocsp=true\n",
+         forceSync=maybe\nstandaloneEnabled=1\nssl.ocsp=true\nssl.keyStore.location=a\n",
         &[],
         &["--what"],
     )
