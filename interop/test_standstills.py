@@ -281,3 +281,16 @@ def test_an_audit_log_on_a_terminal_that_nobody_reads_does_not_keep_a_server_fro
                 client.ok(Op.CREATE, records.create(f"/{number}" + "x" * 3000))
         server.process.terminate()
         assert server.process.wait(30) == 0
+
+
+def test_sessions_of_refused_logins_do_not_hide_another_one_in_the_log(new_server):
+    server = new_server(kind="grevy", config={"tickTime": "100"}).start()
+    for _ in range(20):
+        with Wire(server.port) as refused:
+            refused.connect(timeout=500)
+            refused.send(Op.AUTH, records.auth("unknown", b"secret"), xid=-4)
+            refused.receive_end()
+    with Wire(server.port) as silent:
+        silent.connect(timeout=1000)
+        wait_until(lambda: f"{EXPIRED} at {address_of(silent)} " in server.log_tail(), "the line of the silent client")
+    assert "this server had refused its login" in server.log_tail()

@@ -76,6 +76,18 @@ impl CloseReason {
             Self::NotServing | Self::SessionExpired(_) | Self::SessionMoved(_) | Self::RequestLost
         )
     }
+
+    /// Whether a login has failed, was not accepted, or is missing.
+    pub fn is_refused_login(&self) -> bool {
+        matches!(
+            self,
+            Self::AuthFailed
+                | Self::TooManyIds
+                | Self::NoRoomForIds
+                | Self::AuthRequired
+                | Self::SaslFailed(_)
+        )
+    }
 }
 
 impl fmt::Display for CloseReason {

@@ -25,7 +25,15 @@ const MAX_ADDRESSES: usize = 25_000;
 pub struct Farewells {
     kinds: Mutex<HashMap<Kind, Count>>,
     /// Last address of each client whose session has no connection now: the newer ones, and the older ones.
-    addresses: Mutex<[HashMap<SessionId, SocketAddr>; 2]>,
+    addresses: Mutex<[HashMap<SessionId, Left>; 2]>,
+}
+
+/// The end of a session's last connection.
+#[derive(Debug, Clone, Copy)]
+struct Left {
+    peer: SocketAddr,
+    /// Whether this server has refused the client's login.
+    is_refused: bool,
 }
 
 /// A session that has expired.
@@ -44,6 +52,8 @@ pub(crate) struct Expired {
 enum Kind {
     Closed(Discriminant<CloseReason>),
     Expired,
+    /// Each failed login leaves a session behind. These must not hide the sessions that held something.
+    ExpiredAfterRefusal,
 }
 
 #[derive(Debug)]
@@ -64,17 +74,27 @@ impl Farewells {
     /// `has_stood_still`: whether this server has paused within that timeout.
     pub(crate) fn tell_expired(&self, expired: &Expired, has_stood_still: bool) {
         let (session, ms) = (expired.session, expired.timeout.as_millis());
-        let remembered = self.take_address(session);
+        let left = self.take(session);
+        let remembered = left.map(|it| it.peer);
         let place = match (expired.server, expired.address.or(remembered)) {
             (Some(server), _) => format!(" at server {}", server.0),
             (None, Some(address)) => format!(" at {address}"),
             (None, None) => String::new(),
         };
-        let pause = if has_stood_still { ADMISSION } else { "" };
+        let is_refused = left.is_some_and(|it| it.is_refused);
+        let (kind, remark) =
+            match is_refused && expired.server.is_none() && expired.address.is_none() {
+                true => (
+                    Kind::ExpiredAfterRefusal,
+                    "; this server had refused its login",
+                ),
+                false if has_stood_still => (Kind::Expired, ADMISSION),
+                false => (Kind::Expired, ""),
+            };
         let line = format!(
-            "session {session} expired: nothing was heard of its client{place} for {ms} ms{pause}"
+            "session {session} expired: nothing was heard of its client{place} for {ms} ms{remark}"
         );
-        self.write(Kind::Expired, &line);
+        self.write(kind, &line);
     }
 
     /// Logs all counts, because the server stops.
@@ -97,16 +117,25 @@ impl Farewells {
 
     /// Notes the client's address when a connection ends but its session may go on.
     pub fn remember(&self, session: SessionId, peer: SocketAddr) {
+        self.remember_end(session, peer, false);
+    }
+
+    /// Like [`Farewells::remember`]. `is_refused`: whether the connection has ended because a login failed or was missing.
+    pub(super) fn remember_end(&self, session: SessionId, peer: SocketAddr, is_refused: bool) {
         let [newer, older] = &mut *self.addresses.lock();
         if newer.len() >= MAX_ADDRESSES {
             // Most of the older sessions have gone on elsewhere.
             *older = std::mem::take(newer);
         }
-        newer.insert(session, peer);
+        newer.insert(session, Left { peer, is_refused });
     }
 
     /// The last address of the session's client, if it has no connection now.
     pub fn take_address(&self, session: SessionId) -> Option<SocketAddr> {
+        self.take(session).map(|it| it.peer)
+    }
+
+    fn take(&self, session: SessionId) -> Option<Left> {
         let [newer, older] = &mut *self.addresses.lock();
         newer.remove(&session).or(older.remove(&session))
     }

@@ -20,7 +20,7 @@ pub struct Refusals(Mutex<Known>);
 #[derive(Debug, Default)]
 struct Known {
     /// Counts by cause, and by address if the cause has one.
-    causes: BTreeMap<(Option<IpAddr>, &'static str), Count>,
+    causes: BTreeMap<(Option<IpAddr>, String), Count>,
 }
 
 #[derive(Debug)]
@@ -32,14 +32,14 @@ struct Count {
 
 impl Refusals {
     /// Writes the line, unless one of the same cause and address was written a short time ago.
-    pub fn tell(&self, from: Option<IpAddr>, cause: &'static str, line: impl Display) {
+    pub fn tell(&self, from: Option<IpAddr>, cause: &str, line: impl Display) {
         if self.0.lock().is_news(from, cause, Instant::now()) {
             warn!("{line}");
         }
     }
 
     /// Writes a line about a port that accepts nothing, once a minute. Its clients wait, and are not counted as refused.
-    pub(crate) fn remind(&self, cause: &'static str, line: impl Display) {
+    pub(crate) fn remind(&self, cause: &str, line: impl Display) {
         if self.0.lock().is_due(cause, Instant::now()) {
             warn!("{line}");
         }
@@ -60,12 +60,12 @@ impl Refusals {
 }
 
 impl Known {
-    fn is_due(&mut self, cause: &'static str, now: Instant) -> bool {
-        !self.causes.contains_key(&(None, cause)) && self.is_news(None, cause, now)
+    fn is_due(&mut self, cause: &str, now: Instant) -> bool {
+        !self.causes.contains_key(&(None, cause.into())) && self.is_news(None, cause, now)
     }
 
-    fn is_news(&mut self, from: Option<IpAddr>, cause: &'static str, now: Instant) -> bool {
-        if let Some(count) = self.causes.get_mut(&(from, cause)) {
+    fn is_news(&mut self, from: Option<IpAddr>, cause: &str, now: Instant) -> bool {
+        if let Some(count) = self.causes.get_mut(&(from, cause.into())) {
             count.more += 1;
             return false;
         }
@@ -76,7 +76,7 @@ impl Known {
             since: now,
             more: 0,
         };
-        self.causes.insert((from, cause), count);
+        self.causes.insert((from, cause.into()), count);
         true
     }
 

@@ -125,7 +125,7 @@ impl Shared {
         // Bytes may have come after the last whole request.
         let heard = client.heard();
         self.clients.remove(client, heard);
-        let (session, has_left) = {
+        let (session, has_left, is_refused) = {
             let mut wire = client.wire();
             wire.is_over = true;
             wire.count_under_way(&self.clients.intake);
@@ -148,12 +148,17 @@ impl Shared {
                         | CloseReason::SessionMoved(_)
                 )
             );
-            (wire.conn.last_session(), has_left)
+            let is_refused = wire
+                .conn
+                .closing()
+                .is_some_and(CloseReason::is_refused_login);
+            (wire.conn.last_session(), has_left, is_refused)
         };
         self.clients.let_in();
         self.forget_watches(WatcherId(client.id().0));
         if let Some(session) = session.filter(|_| !has_left) {
-            self.farewells.remember(session, client.peer());
+            self.farewells
+                .remember_end(session, client.peer(), is_refused);
         }
         self.node.client_closed(client.id(), session, heard);
     }

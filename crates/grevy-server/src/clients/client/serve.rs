@@ -417,11 +417,7 @@ impl Serve {
         let peer = self.client.peer;
         let shared = &self.client.shared;
         match reason {
-            CloseReason::AuthFailed
-            | CloseReason::TooManyIds
-            | CloseReason::NoRoomForIds
-            | CloseReason::AuthRequired
-            | CloseReason::SaslFailed(_) => shared.auth_failures.add(1),
+            _ if reason.is_refused_login() => shared.auth_failures.add(1),
             CloseReason::WrongEnsemble => shared.metrics.ensemble_auth_failures.add(1),
             CloseReason::NotServing => shared.metrics.connections_not_served.add(1),
             // Pings may wait in the socket, and must count before they are drained.
