@@ -83,6 +83,19 @@ fn set_alarm(driver: &Driver) {
 
 /// Tells the node of handshakes that wait unread, until the server stops.
 pub(crate) async fn watch_handshakes(driver: Arc<Driver>) {
+    tokio::join!(look_at_handshakes(&driver), tell_of_late_steps(&driver));
+}
+
+async fn tell_of_late_steps(driver: &Driver) {
+    loop {
+        driver.clients.unread.late_step.notified().await;
+        let now = driver.clock.now();
+        driver.with_node(|node, _| node.handshakes_wait(now));
+        tokio::time::sleep(LONG_WAIT).await;
+    }
+}
+
+async fn look_at_handshakes(driver: &Driver) {
     let mut is_told = false;
     loop {
         tokio::time::sleep(LONG_WAIT).await;

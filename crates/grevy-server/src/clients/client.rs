@@ -126,6 +126,8 @@ pub struct Wire {
     pub(super) logins: usize,
     /// Bytes that are reserved for its next answer, which has waited for room.
     room: usize,
+    /// The time at which its next request first had to wait for such room.
+    room_wanted: Option<Time>,
     /// Whether its [deferred] reads have given up the room for their answers.
     has_yielded: bool,
     /// Whether the long data in its output are listed to be counted anew.
@@ -175,6 +177,7 @@ impl Wire {
             upload: None,
             logins: 0,
             room: 0,
+            room_wanted: None,
             has_yielded: false,
             awaits_recount: false,
             parked: false,

@@ -6,6 +6,7 @@ use hashbrown::{HashMap, HashSet};
 use parking_lot::Mutex;
 use std::net::TcpStream;
 use std::os::fd::{AsRawFd as _, RawFd};
+use tokio::sync::Notify;
 
 /// Number of connections after which the thread's other tasks have their turn. A look may need calls of the system.
 const AT_ONCE: usize = 256;
@@ -17,6 +18,8 @@ pub(crate) struct Unread {
     admitted: Mutex<HashMap<RawFd, Time>>,
     /// Connections that workers have taken over.
     served: Mutex<HashSet<ClientId>>,
+    /// Tells that a step of TLS has waited long. Its client still needs a round trip, in which no look finds the handshake.
+    pub late_step: Notify,
 }
 
 impl Unread {
@@ -44,7 +47,9 @@ impl Unread {
 impl ClientMap {
     /// Returns the time since which a handshake has waited longest for this server. A silent connection counts only until a worker has it.
     pub(crate) async fn oldest_unread(&self) -> Option<Time> {
-        let Unread { admitted, served } = &self.unread;
+        let Unread {
+            admitted, served, ..
+        } = &self.unread;
         let mut oldest = admitted.lock().values().copied().min();
         let ids: Vec<ClientId> = served.lock().iter().copied().collect();
         for some in ids.chunks(AT_ONCE) {

@@ -1,11 +1,11 @@
 //! Tests long requests whose connections end.
 
 use crate::client::{Client, request_frame};
-use crate::pings::block_long_requests;
+use crate::pings::{block_long_requests, with_full_backlog};
 use crate::test_server::TestServer;
 use grevy_node::{Clients as _, CloseReason};
 use grevy_proto::multi::{MultiOp, encode_multi};
-use grevy_proto::request::SetData;
+use grevy_proto::request::{Read, SetData};
 use grevy_proto::{Decode as _, ErrorCode, OpCode, Stat, Xid};
 use std::io::{Read as _, Write as _};
 use std::net::Shutdown;
@@ -106,6 +106,24 @@ fn a_large_write_that_is_given_up_in_a_crowd_is_dropped() {
         || intake.bytes() == (32 << 20) - 1,
         "both have given their room back",
     );
+}
+
+#[test]
+fn a_long_read_that_is_given_up_while_it_waits_for_room_is_dropped() {
+    let server = TestServer::new("stale-read", "");
+    let [mut gone, mut patient] = [(); 2].map(|()| Client::connect_for(server.address, TIMEOUT));
+    patient.create("/long", &vec![7; 500_000], 0);
+    let (path, watch) = ("/long".into(), false);
+    let part = MultiOp::Read(OpCode::GetData, Read { path, watch });
+    let read = request_frame(Xid(1), OpCode::MultiRead, |out| {
+        encode_multi(&vec![part; 20], out)
+    });
+    with_full_backlog(&server, || {
+        send(&mut patient, &read);
+        give_up(&mut gone, &read);
+    });
+    assert!(patient.receive().len() > 10_000_000);
+    assert_eq!(gone.stream.read(&mut [0]).unwrap_or(0), 0);
 }
 
 #[test]

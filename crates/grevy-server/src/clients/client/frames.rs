@@ -259,6 +259,7 @@ impl<'b> Frames<'_, 'b> {
         } else if self.is_apart() && op.shows_znodes() {
             let bytes = answer_len(op, frame, &self.wire.conn, self.view);
             if !client.takes_room(self.wire, bytes) {
+                self.wire.room_wanted.get_or_insert(self.view.now);
                 return Some(Next::Ready);
             }
         } else if waits || op.shows_znodes() {
@@ -267,6 +268,7 @@ impl<'b> Frames<'_, 'b> {
                 || usize::from(waits) * frame.len() + answer_len(op, frame, conn, self.view);
             if conn.bytes_expected() == 0 {
                 if client.awaits_room(self.wire, bytes) {
+                    self.wire.room_wanted.get_or_insert(self.view.now);
                     return Some(Next::Ready);
                 }
             } else if client.lacks_room(self.wire, bytes).is_some() {
@@ -341,7 +343,7 @@ impl<'b> Frames<'_, 'b> {
         }
         asked.handled += PREFIX + frame.len();
         client.leave_line(self.wire);
-        self.wire.room = 0;
+        (self.wire.room, self.wire.room_wanted) = (0, None);
         true
     }
 

@@ -3,6 +3,7 @@
 use super::serve::State;
 use super::tls::Session;
 use super::{Client, Serve, Wire};
+use grevy_node::unread_handshakes::LONG_WAIT;
 use grevy_proto::Id;
 use parking_lot::MutexGuard;
 use std::io;
@@ -62,11 +63,19 @@ impl Client {
             let is_gone = self.aborted.load(Ordering::Relaxed)
                 || !session.has_begun() && self.drops_stale_handshake();
             if !is_gone && let Some(Step::Due(records)) = session.step.take().map(|step| *step) {
+                self.note_wait_of_step();
                 session.step = Some(Box::new(self.step(&mut session, &records)));
             }
             self.wire().tls = Some(session);
         }
         self.resume();
+    }
+
+    fn note_wait_of_step(&self) {
+        let now = self.shared.clock.time();
+        if self.last_arrival().is_some_and(|at| now - at >= LONG_WAIT) {
+            self.shared.clients.unread.late_step.notify_one();
+        }
     }
 
     /// Ends the connection if its first step has waited long, and its client has hung up. Returns whether the connection ends.

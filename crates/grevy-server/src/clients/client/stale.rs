@@ -19,20 +19,23 @@ const END: PollFlags = PollFlags::RDHUP;
 const END: PollFlags = PollFlags::HUP;
 
 impl Client {
-    /// The time at which the next request first needed a pass, if others wait, too. On a calm server, a slow upload is no wait.
+    /// The time at which the next request first waited for room, or needed a pass while others wait, too. On a calm server, a slow upload is no wait.
     #[inline]
     pub(super) fn in_crowd_since(&self, wire: &Wire) -> Option<Time> {
-        let (kind, since) = wire.upload?;
+        let Some((kind, since)) = wire.upload else {
+            return wire.room_wanted;
+        };
         let is_crowded = kind == Kind::Write && self.shared.clients.intake.waiting() > 0
             || self.shared.backlog.uploads(kind).waiting() > 0;
-        is_crowded.then_some(since)
+        is_crowded.then_some(since).or(wire.room_wanted)
     }
 
     /// Like [`Client::drops_stale`] for a handshake, which may have waited in the socket while this server stood still.
     pub(in crate::clients) fn drops_stale_handshake(&self) -> bool {
-        // The end of a TLS stream arrives as data, after the handshake.
-        let handled = self.last_frame();
-        self.drops_stale(self.last_arrival().map_or(handled, |at| at.min(handled)))
+        // The end of a TLS stream arrives as data, and hides the time at which the handshake came.
+        let tls = self.wire_soon().and_then(|it| Some(it.tls.as_ref()?.begun));
+        let earlier = [self.last_arrival(), tls].into_iter().flatten();
+        self.drops_stale(earlier.fold(self.last_frame(), Time::min))
     }
 
     /// Ends the connection if its next request has waited long, and its client has hung up. Returns whether that is so.

@@ -62,6 +62,8 @@ pub struct Session {
     has_ended: bool,
     /// The time at which the first of the client's certificates expires.
     expires: Option<SystemTime>,
+    /// The time at which the client's first record was received.
+    pub(super) begun: Time,
 }
 
 /// Counts a handshake for as long as it lasts.
@@ -91,6 +93,7 @@ impl Session {
         Ok(Self {
             connection: ServerConnection::new(config)?.into(),
             encrypted: 0,
+            begun: shared.clock.time(),
             handshake: Some(Handshake::begin(shared)),
             step: None,
             kept: 0,
@@ -316,7 +319,7 @@ impl Client {
         // Another reason has another step that helps, and a log line of its own.
         self.shared.refusals.tell(
             Some(peer.ip()),
-            advice,
+            &format!("TLS failed; {advice}"),
             format_args!("TLS with {peer} failed: {error}; {advice}"),
         );
     }
