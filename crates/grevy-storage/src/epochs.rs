@@ -7,7 +7,7 @@
 
 use crate::disk::{self, Disk, DiskError};
 use crate::{departure, entered, incomplete};
-use grevy_proto::{Epoch, Zxid};
+use grevy_proto::{Epoch, ServerId, Zxid};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,8 +20,8 @@ pub(crate) const ORIGIN: &str = "grevy.origin";
 const ORIGIN_TEMPORARY: &str = "grevy.origin.tmp";
 /// The longest text that is read back from it.
 const MAX_ORIGIN: usize = 64 * 1024;
-/// The first fields of an origin whose number and voters are unknown.
-const UNKNOWN: [&str; 2] = ["0", "-"];
+/// The field of an origin whose voters are unknown.
+const UNKNOWN: &str = "-";
 
 /// One of the two promises.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -365,11 +365,29 @@ pub(crate) fn forget_voters(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError
     let Some(origin) = read_origin(disk, dir)? else {
         return Ok(());
     };
-    let fields = UNKNOWN
-        .into_iter()
-        .chain(origin.split(' ').skip(UNKNOWN.len()));
-    write_origin(disk, dir, &fields.collect::<Vec<_>>().join(" "))?;
+    write_origin(disk, dir, &with_voters(&origin, UNKNOWN))?;
     departure::write(disk, dir, None)
+}
+
+/// Notes that `server` has run alone behind the transaction `last`, if the origin names several voters.
+pub(crate) fn note_run_alone(
+    disk: &dyn Disk,
+    dir: &Path,
+    server: ServerId,
+    last: Zxid,
+) -> Result<(), DiskError> {
+    let is_shared = |origin: &String| origin.split(' ').nth(1).is_some_and(|it| it.contains(':'));
+    let Some(origin) = read_origin(disk, dir)?.filter(is_shared) else {
+        return Ok(());
+    };
+    departure::write(disk, dir, Some(last))?;
+    write_origin(disk, dir, &with_voters(&origin, &format!("{}/1", server.0)))
+}
+
+/// Returns the origin with an unknown number and these voters.
+fn with_voters(origin: &str, voters: &str) -> String {
+    let fields = ["0", voters].into_iter().chain(origin.split(' ').skip(2));
+    fields.collect::<Vec<_>>().join(" ")
 }
 
 /// Forgets the origin of a history that is gone.

@@ -15,6 +15,7 @@ use crate::readers::Readers;
 use crate::recovery::{self, Note, Recover, Recovered, Recovery, RecoveryError, Rejected};
 use crate::snapshot::{self, BodyParser, Compression, Fed, Growth, SnapshotError, SnapshotWriter};
 use crate::{apart, incomplete, inherited, waived};
+use grevy_proto::ServerId;
 use grevy_proto::{Epoch, Zxid};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -83,6 +84,8 @@ pub struct OpenOptions {
     /// Rename files rather than delete them when a leader replaces this server's history, also those
     /// that this server wrote. Other people's files are never deleted then.
     pub keep_all: bool,
+    /// The server's id. It becomes the history's only voter if a Java server has run alone on a member's files.
+    pub server: Option<ServerId>,
 }
 
 impl Default for OpenOptions {
@@ -96,6 +99,7 @@ impl Default for OpenOptions {
             member: false,
             accept_lost_mark: false,
             keep_all: false,
+            server: None,
         }
     }
 }

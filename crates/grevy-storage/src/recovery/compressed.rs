@@ -51,7 +51,7 @@ impl Survey {
         replayed: &Replayed,
     ) -> Result<(), RecoveryError> {
         let last = replayed.last;
-        let knows_end = self.mark.is_some() && self.trust == Trust::Full && !self.java_since();
+        let knows_end = self.mark.is_some() && self.trust == Trust::Full && !self.java_since;
         // Only the newest of those that begin before the end can go on behind it.
         let has_newer = |first| {
             let mut begun = self.compressed.iter().map(|log| log.first);

@@ -357,7 +357,7 @@ impl Recovery<'_> {
     /// changes znodes that it has written already, and only the log has these changes.
     fn is_doubtful_copy(&self, survey: &Survey, candidate: &Candidate) -> bool {
         let is_own = survey.mark.is_some_and(|mark| mark.zxid >= candidate.zxid)
-            && !survey.java_since()
+            && !survey.java_since
             && survey.inherited.is_none_or(|last| last < candidate.zxid);
         !candidate.tells_its_begin() && !is_own && candidate.zxid > Zxid::ZERO
     }
@@ -506,7 +506,7 @@ impl Recovery<'_> {
     ) -> Logs<'s> {
         const NONE: &BTreeMap<Zxid, String> = &BTreeMap::new();
         let others_wrote = match survey.mark {
-            Some(_) => survey.java_since() || survey.trust == Trust::Copied,
+            Some(_) => survey.java_since || survey.trust == Trust::Copied,
             None => survey.is_foreign() || survey.trust == Trust::Lost,
         };
         let marked = survey.mark.map_or(Zxid(i64::MIN), |mark| mark.zxid);
@@ -524,7 +524,7 @@ impl Recovery<'_> {
             renamed: NONE,
             mark: survey.mark,
             ends: &survey.ends,
-            java_since: survey.java_since(),
+            java_since: survey.java_since,
             cut_unmarked: self.options.cut_unmarked_tail,
             tolerance: match survey.trust {
                 Trust::Full => Tolerance::None,

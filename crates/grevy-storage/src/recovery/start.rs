@@ -56,6 +56,29 @@ impl Judged {
             notes,
         }
     }
+
+    /// The first log that another server has begun since the mark was made. Grevy notes a file in the mark before beginning it.
+    fn first_foreign_log(&self) -> Option<Zxid> {
+        let mark = self.survey.mark.filter(|_| !self.survey.is_copy)?;
+        let mut read = self.history.replayed.files.iter().map(|it| it.end.file);
+        read.find(|file| *file > mark.zxid && mark.file != Some(*file))
+    }
+
+    /// The last transaction before a Java server ran alone. Such a server stays in the epoch, and writes no epoch file.
+    fn java_departure(&self) -> Option<Zxid> {
+        let Survey {
+            accepted,
+            current,
+            mark,
+            ..
+        } = self.survey;
+        let are_own = accepted?.marked.and(current?.marked).is_some();
+        let is_same_epoch = mark?.zxid.epoch() == self.history.replayed.last.epoch();
+        let first = self
+            .first_foreign_log()
+            .filter(|_| are_own && is_same_epoch)?;
+        Some(Zxid(first.0 - 1))
+    }
 }
 
 impl Recovery<'_> {
@@ -218,7 +241,7 @@ impl Recovery<'_> {
         let has_promised = by_java(survey.accepted).is_some_and(|it| it.epoch > Epoch(0));
         let has_joined = survey.current.is_some_and(|it| it.epoch > Epoch(0));
         survey.incomplete |= last == Zxid::ZERO && has_promised && !has_joined && !self.initialize;
-        let marked = survey.mark.filter(|_| !survey.java_since());
+        let marked = survey.mark.filter(|_| !survey.java_since);
         let marked = marked.map(|mark| (mark.zxid, mark_file));
         // A damaged snapshot comes first, because the refusal must name the file to put back.
         for (reached, witness) in history.passed_over.clone().into_iter().chain(marked) {
@@ -280,7 +303,7 @@ impl Recovery<'_> {
         let last = ended
             .chain(history.replayed.seen)
             .fold(mark.zxid, Zxid::max);
-        if last < *begins && !survey.java_since() {
+        if last < *begins && !survey.java_since {
             survey.incomplete = true;
             survey.notes.push(Note::OldLog {
                 dir: self.logs.to_path_buf(),
@@ -409,6 +432,9 @@ impl Recovery<'_> {
         } else if survey.other_entered {
             epochs::forget_voters(disk, self.snapshots)?;
         }
+        if let Some((server, last)) = self.options.server.zip(judged.java_departure()) {
+            epochs::note_run_alone(disk, self.snapshots, server, last)?;
+        }
         if let Some(current) = survey.current {
             entered::write(disk, self.snapshots, current.epoch)?;
         }
@@ -428,13 +454,7 @@ impl Recovery<'_> {
             return Ok(());
         };
         let survey = &judged.survey;
-        // Grevy notes a file in the mark before beginning it.
-        let wrote_since = survey.mark.is_some_and(|mark| {
-            let mut read = judged.history.replayed.files.iter();
-            let is_later = |file| file > mark.zxid && mark.file != Some(file);
-            !survey.is_copy && read.any(|read| is_later(read.end.file))
-        });
-        match survey.is_foreign() || wrote_since {
+        match survey.is_foreign() || judged.first_foreign_log().is_some() {
             true if survey.inherited.is_none_or(|known| known < zxid) => {
                 inherited::write(&**self.disk, self.snapshots, zxid)
             }
@@ -456,7 +476,9 @@ impl Recovery<'_> {
                 .iter()
                 .all(|s| s.is_some_and(|s| s.marked == Some(wanted)))
         };
-        if !(all(marked) || all(false)) {
+        // A Java server's epoch files show that the old mark is outdated. They must stay until the new mark is there.
+        let awaits_mark = marked && survey.java_since;
+        if !(all(marked) || all(false) || awaits_mark) {
             epochs.write_both()?;
         }
         let log = Log::resume(

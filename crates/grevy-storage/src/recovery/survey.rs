@@ -3,7 +3,7 @@
 use super::compressed::{self, Compressed};
 use super::strays::{self, Stray};
 use super::{Note, RecoveryError};
-use crate::disk::{Disk, DiskError};
+use crate::disk::{Disk, DiskError, OpenMode};
 use crate::entered;
 use crate::epochs::{self, EpochError, EpochFile, Stored};
 use crate::log::{self, NEXT};
@@ -67,6 +67,8 @@ pub(super) struct Survey {
     pub(super) begins_anew: bool,
     /// Whether a Java server or version 0.1.0 has entered the current epoch, and so may have outdated the notes on the history.
     pub(super) other_entered: bool,
+    /// Whether a Java member has run since the mark was made, and may have cut the log.
+    pub(super) java_since: bool,
     /// The last zxid that another server wrote, if that has been noted.
     pub(super) inherited: Option<Zxid>,
     pub(super) leftovers: Vec<PathBuf>,
@@ -96,6 +98,7 @@ impl Recovery<'_> {
             incomplete: incomplete::is_there(disk, self.snapshots)?,
             begins_anew: false,
             other_entered: false,
+            java_since: false,
             inherited: inherited::read(disk, self.snapshots)?,
             leftovers: Vec::new(),
             notes: Vec::new(),
@@ -131,6 +134,7 @@ impl Recovery<'_> {
             }
         }
         self.read_mark(&mut survey)?;
+        self.look_for_java(&mut survey)?;
         self.find_strays(&mut survey)?;
         self.name_by_content(&mut survey)?;
         Ok(survey)
@@ -200,6 +204,25 @@ impl Recovery<'_> {
             }),
             Trust::Lost => survey.notes.push(Note::WithoutMark),
             Trust::Full | Trust::Waived => {}
+        }
+        Ok(())
+    }
+
+    /// Finds out whether a Java member has run since the mark was made. Where there is a mark, Grevy had written both epoch files.
+    fn look_for_java(&self, survey: &mut Survey) -> Result<(), DiskError> {
+        let (Some(mark), Some(current)) = (survey.mark, survey.current) else {
+            return Ok(());
+        };
+        survey.java_since = current.marked.is_none();
+        let has_promised = |it: Stored| it.marked.is_none() && it.epoch > current.epoch;
+        if let Some(file) = mark.file.filter(|_| !survey.java_since)
+            && survey.accepted.is_some_and(has_promised)
+        {
+            // A Java learner cuts its log between its promise and entering the epoch. Nothing proves that a leader ordered this cut.
+            let path = self.logs.join(names::log(file));
+            survey.java_since = !survey.logs.contains(&file)
+                || self.disk.open(&path, OpenMode::Read)?.len()? < mark.offset;
+            survey.incomplete |= survey.java_since;
         }
         Ok(())
     }
@@ -327,12 +350,6 @@ impl Recovery<'_> {
 }
 
 impl Survey {
-    /// Whether a Java server has set the epoch since the mark was made. Where there is a mark,
-    /// Grevy had written both epoch files.
-    pub(super) fn java_since(&self) -> bool {
-        self.mark.is_some() && self.current.is_some_and(|stored| stored.marked.is_none())
-    }
-
     /// Whether another server created the directory and Grevy has never written to it.
     pub(super) fn is_foreign(&self) -> bool {
         let stored = [self.accepted, self.current];

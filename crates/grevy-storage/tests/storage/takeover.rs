@@ -792,3 +792,77 @@ fn voters_from_before_an_epoch_of_the_first_version_are_dropped() {
         }
     }
 }
+
+/// A member in epoch 1 with five transactions, whose files say that three servers share them.
+fn shared_history() -> MemDisk {
+    let (disk, mut opened) = begun();
+    opened.epochs.set_origin("7 1:2:3/2").unwrap();
+    opened.epochs.save(Epoch(1), Epoch(1)).unwrap();
+    append(&mut opened.log, (1..=5).map(|it| z(1, it)));
+    opened.log.commit().unwrap();
+    drop(opened);
+    disk.kill();
+    disk
+}
+
+#[test]
+fn a_member_whose_files_a_java_server_has_continued_alone_has_left_its_ensemble() {
+    let alone = ("0 2/1", Some(z(1, 5)));
+    for (has_joined, expected) in [(false, alone), (true, ("0 -", None))] {
+        let disk = shared_history();
+        disk.put(path("log.100000006"), &java_log([z(1, 6), z(1, 7)], 0));
+        if has_joined {
+            disk.put(path("currentEpoch"), b"1");
+        }
+        for _start in 0..2 {
+            let server = Some(grevy_proto::ServerId(2));
+            let (opened, _) = open_with(&disk, OpenOptions { server, ..member() }).unwrap();
+            let epochs = &opened.epochs;
+            assert_eq!((epochs.origin().unwrap(), epochs.departure()), expected);
+            drop(opened);
+            disk.kill();
+        }
+    }
+}
+
+/// Leaves three of the five transactions, as a Java learner does for its leader.
+fn cut_for_a_leader(disk: &MemDisk) {
+    let len = java_log((1..=3).map(|it| z(1, it)), 0).len();
+    disk.rot(path("log.100000001"), |data| data.truncate(len));
+}
+
+#[test]
+fn a_java_learner_that_ended_between_cutting_the_log_and_entering_the_epoch_leaves_an_incomplete_history()
+ {
+    for (is_cut, last) in [(true, z(1, 3)), (false, z(1, 5))] {
+        let disk = shared_history();
+        disk.put(path("acceptedEpoch"), b"2");
+        if is_cut {
+            cut_for_a_leader(&disk);
+        }
+        let (opened, model) = open_with(&disk, member()).unwrap();
+        assert_eq!(
+            (model.last(), opened.epochs.is_incomplete()),
+            (last, is_cut)
+        );
+    }
+}
+
+#[test]
+fn a_crash_during_the_first_start_after_a_java_servers_cut_stops_no_later_start() {
+    let before = shared_history();
+    cut_for_a_leader(&before);
+    before.put(path("acceptedEpoch"), b"2");
+    before.put(path("currentEpoch"), b"2");
+    for step in 0.. {
+        let disk = before.fork();
+        disk.crash_at(disk.ops() + step);
+        if open_with(&disk, member()).is_ok() {
+            assert!(step > 5, "the start has only {step} steps");
+            break;
+        }
+        disk.crash(step);
+        let (_, model) = open_with(&disk, member()).unwrap_or_else(|it| panic!("{step}: {it}"));
+        assert_eq!(model.last(), z(1, 3));
+    }
+}

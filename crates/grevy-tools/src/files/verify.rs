@@ -8,6 +8,7 @@ use clap::Args;
 use grevy_proto::txn::TxnEntry;
 use grevy_proto::{Decode, Zxid};
 use grevy_storage::log::{LogReader, MAX_ENTRY, Step, follows};
+use grevy_storage::mark::{self, MarkFound};
 use grevy_storage::names::Name;
 use grevy_storage::recovery::{Note, Start};
 use grevy_storage::snapshot::{self, DigestValue, SnapshotError};
@@ -142,6 +143,11 @@ fn check_logs(
         .map(|it| it.zxid)
         .filter(|zxid| Some(*zxid) > inherited);
     let oldest_own = own.min();
+    let states: Vec<_> = snapshots.iter().map(|it| it.zxid).collect();
+    let marked = match mark::read(&RealDisk, &dirs.logs())? {
+        MarkFound::Whole(mark, _) => mark.file.max(Some(mark.zxid)),
+        MarkFound::Missing | MarkFound::Damaged => None,
+    };
     let (mut before, mut was_inherited) = (None, false);
     for (first, path) in super::logs(&dirs.logs())? {
         // A server that starts leaves it alone, and what follows it has no connection with it.
@@ -155,7 +161,9 @@ fn check_logs(
             .take()
             .filter(|last| !may_be_purged || *last >= first);
         was_inherited = is_inherited;
-        let Some(log) = unless_purged(&path, check_growing_log(&path, last))? else {
+        let may_be_by_java = is_inherited || Some(first) > marked;
+        let states = if may_be_by_java { &states[..] } else { &[] };
+        let Some(log) = unless_purged(&path, check_growing_log(&path, last, states))? else {
             continue;
         };
         before = log.last.filter(|_| log.finding.level == Level::Sound);
@@ -184,7 +192,7 @@ fn check_single(arguments: &Arguments, kind: Kind, out: &mut dyn Write) -> Resul
     };
     let mut finding = match kind {
         Kind::Snapshot(compression) => check_snapshot(file, zxid, compression, &mut 0)?,
-        Kind::Log => check_growing_log(&file, None)?.finding,
+        Kind::Log => check_growing_log(&file, None, &[])?.finding,
     };
     // A server has others, but nothing takes the place of this file.
     if finding.level == Level::Note && matches!(kind, Kind::Snapshot(_)) {
@@ -371,11 +379,15 @@ struct CheckedLog {
 }
 
 /// Checks a log to which a server may append. A record that is being written looks damaged only once.
-fn check_growing_log(file: &Path, before: Option<Zxid>) -> Result<CheckedLog, Failure> {
+fn check_growing_log(
+    file: &Path,
+    before: Option<Zxid>,
+    snapshots: &[Zxid],
+) -> Result<CheckedLog, Failure> {
     let mut earlier = None;
     loop {
         let (mut last, mut longest) = (before, (0, 0));
-        let finding = check_log(file, &mut last, &mut longest)?;
+        let finding = check_log(file, snapshots, &mut last, &mut longest)?;
         let finding = match (earlier, finding.offset) {
             (None, Some(offset)) => {
                 earlier = Some(offset);
@@ -397,14 +409,16 @@ fn check_growing_log(file: &Path, before: Option<Zxid>) -> Result<CheckedLog, Fa
 }
 
 /// Checks a log. `last` is the last transaction of the earlier logs, which this log must continue.
+/// The log may also continue one of the `snapshots`, because a Java learner keeps its logs when it gets a leader's snapshot.
 /// Sets `longest` to the offset and length of the longest transaction.
 fn check_log(
     file: &Path,
+    snapshots: &[Zxid],
     last: &mut Option<Zxid>,
     longest: &mut (u64, usize),
 ) -> Result<Finding, Failure> {
     let mut reader = LogReader::without_repeats(&RealDisk, file)?;
-    let mut txns = 0_u64;
+    let (mut txns, mut gap) = (0_u64, String::new());
     let path = file.to_owned();
     loop {
         let record = match reader.read()? {
@@ -416,7 +430,7 @@ fn check_log(
                         level: Level::Sound,
                         file: path,
                         offset: None,
-                        what: format!("{txns} transactions"),
+                        what: format!("{txns} transactions{gap}"),
                     },
                 });
             }
@@ -432,7 +446,10 @@ fn check_log(
                 true => format!("transactions are missing between {last} and {next}"),
                 false => format!("transaction {next} comes after {last}"),
             };
-            return Ok(damaged(path, Some(record.offset), what));
+            if !snapshots.iter().any(|it| *it > last && follows(*it, next)) {
+                return Ok(damaged(path, Some(record.offset), what));
+            }
+            gap = format!("; those between {last} and {next} are only in a snapshot");
         }
         if let Err(error) = TxnEntry::from_bytes(record.entry) {
             let what = format!("transaction {next} cannot be decoded: {error}");

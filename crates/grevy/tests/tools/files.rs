@@ -405,6 +405,32 @@ fn a_gap_between_logs_is_damage_unless_it_follows_those_of_a_java_server() {
     assert!(code == 1 && out.contains("are missing"), "{out}");
 }
 
+/// A Java learner keeps its old logs when it gets a leader's snapshot.
+#[test]
+fn a_gap_that_ends_at_a_snapshot_is_damage_only_among_the_servers_own_logs() {
+    let settings = "snapCount=4\nautopurge.purgeInterval=0\n";
+    let server = TestServer::start(directory("verify-snap-gap"), settings);
+    let data = server.data();
+    let behind_snapshot = || {
+        let snapshots = zxids(&data, "snapshot.");
+        let logs = zxids(&data, "log.");
+        (2..logs.len()).find(|at| snapshots.contains(&(logs[*at] - 1)))
+    };
+    let end = Instant::now() + PATIENCE;
+    while behind_snapshot().is_none() {
+        assert!(Instant::now() < end, "no log follows a snapshot");
+        server.ok(&["create", "/n-", "--sequential"]);
+    }
+    server.stop();
+    let logs = zxids(&data, "log.");
+    let gone = logs[behind_snapshot().unwrap() - 1];
+    fs::remove_file(data.join(format!("version-2/log.{gone:x}"))).unwrap();
+    assert_eq!(run(&["verify", text(&data)]).0, 1);
+    fs::write(data.join("version-2/grevy.inherited"), "0xffff\n").unwrap();
+    let (code, out, _) = run(&["verify", text(&data)]);
+    assert!(code == 0 && out.contains("only in a snapshot"), "{out}");
+}
+
 #[test]
 fn a_path_to_show_may_end_with_a_slash_and_must_begin_with_one() {
     let data = used("slashes");
