@@ -147,3 +147,9 @@ def test_a_client_of_grevy_keeps_its_session_while_the_name_servers_are_down(nam
             wait_until(lambda: server.ask("wchc") == before, "the same session watches again")
         finally:
             client.kill()
+
+
+def test_an_admin_server_with_the_port_of_the_clients_does_not_stop_the_start(new_server):
+    server = new_server(kind="grevy", config={"admin.enableServer": "true"})
+    server.config["admin.serverPort"] = str(server.port)
+    assert "starting without the admin server" in server.start().log_tail()

@@ -157,6 +157,17 @@ impl Server {
         let startup = recovered.startup;
         startup.report(&parts.metrics, &parts.storage.snapshots);
         log_thread::announce(&parts.config);
+        let listeners = listener::listen(sockets, parts.config.clients.backlog)?;
+        let address = address(&listeners)?;
+        let secure_listeners = listener::listen(secure_sockets, parts.config.clients.backlog)?;
+        if let Some(address) = self::address(&secure_listeners)? {
+            info!("clients with TLS are served at {address}");
+        }
+        let backlog = parts.config.clients.backlog;
+        let linearizable_listeners = listener::listen(linearizable_sockets, backlog)?;
+        if let Some(address) = self::address(&linearizable_listeners)? {
+            info!("clients whose reads are never stale are served at {address}");
+        }
         // Lookups may take long, and a server must not be elected before it can run its timers.
         let endpoints = Endpoints::bind(&parts.config);
         let helpers = Helpers {
@@ -173,17 +184,6 @@ impl Server {
         };
         parts.driver.start_threads()?;
         let workers = Workers::start(crate::threads::workers(), &parts.serving)?;
-        let listeners = listener::listen(sockets, parts.config.clients.backlog)?;
-        let address = address(&listeners)?;
-        let secure_listeners = listener::listen(secure_sockets, parts.config.clients.backlog)?;
-        if let Some(address) = self::address(&secure_listeners)? {
-            info!("clients with TLS are served at {address}");
-        }
-        let backlog = parts.config.clients.backlog;
-        let linearizable_listeners = listener::listen(linearizable_sockets, backlog)?;
-        if let Some(address) = self::address(&linearizable_listeners)? {
-            info!("clients whose reads are never stale are served at {address}");
-        }
         let server = Self {
             parts,
             endpoints,

@@ -4,6 +4,7 @@ use socket2::{Domain, Socket, Type};
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
+use tracing::warn;
 
 /// Connections that may wait to be accepted at ports that are not for clients.
 const BACKLOG: i32 = 128;
@@ -61,12 +62,34 @@ impl Named {
         &self,
         bind: impl Fn(SocketAddr) -> io::Result<T>,
     ) -> io::Result<(T, Option<T>)> {
-        let other = || bind(self.other?).ok();
-        match bind(self.first) {
-            Ok(first) => Ok((first, other())),
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse => Err(error),
-            Err(error) => Ok((other().ok_or(error)?, None)),
+        let first = bind(self.first);
+        let is_taken = first
+            .as_ref()
+            .is_err_and(|it| it.kind() == io::ErrorKind::AddrInUse);
+        let Some(address) = self.other.filter(|_| !is_taken) else {
+            return Ok((first?, None));
+        };
+        match (first, bind(address)) {
+            (Ok(first), Ok(other)) => Ok((first, Some(other))),
+            (Ok(only), Err(error)) => {
+                warn_of_closed(address, &error);
+                Ok((only, None))
+            }
+            (Err(error), Ok(only)) => {
+                warn_of_closed(self.first, &error);
+                Ok((only, None))
+            }
+            (Err(error), Err(_)) => Err(error),
         }
+    }
+}
+
+fn warn_of_closed(address: SocketAddr, error: &io::Error) {
+    // `localhost` has this address even on machines without IPv6.
+    if address.ip() != Ipv6Addr::LOCALHOST || error.kind() == io::ErrorKind::AddrInUse {
+        warn!(
+            "cannot listen on {address}: {error}; only the name's other address is served. If both are needed, correct that and restart"
+        );
     }
 }
 

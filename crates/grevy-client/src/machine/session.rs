@@ -407,7 +407,9 @@ impl<T> Session<T> {
     /// then knows the session after all, the client asks it again in the usual way.
     pub(super) fn try_next(&mut self, now: Time) {
         let is_overdue = now.since(self.served_at.max(self.renewed_at)) > self.timeout * 2;
-        self.is_question = self.was_turned_away && is_overdue && self.is_global;
+        // A read-only server turns questions away, but might serve this client.
+        let is_usual_round = self.options.can_be_read_only && self.failed_rounds % 2 == 1;
+        self.is_question = self.was_turned_away && is_overdue && self.is_global && !is_usual_round;
         // Hosts that do not even open a connection are dead, if others do so quickly. The others may only lack a leader, and
         // the next leader gives the session just one timeout.
         let is_patient_round = self.failed_rounds % PATIENT_ROUND == PATIENT_ROUND - 1;

@@ -654,6 +654,25 @@ fn a_dead_address_does_not_take_the_questions_of_a_live_one() {
 }
 
 #[test]
+fn a_client_that_servers_keep_turning_away_still_offers_to_be_read_only() {
+    let mut driver = Driver::new(&["a"], |options| options.can_be_read_only = true);
+    driver.connect(false);
+    let (overdue, mut offers) = (driver.now + TIMEOUT * 3, Vec::new());
+    while offers.len() < 4 {
+        driver.lose();
+        driver.pass_to_timeout();
+        driver.session.handle_opened();
+        let sent = driver.sent();
+        let request = ConnectRequest::decode(&mut Reader::new(&sent[0])).expect("a request");
+        offers.extend(request.read_only.filter(|_| driver.now > overdue));
+    }
+    assert!(
+        offers.contains(&true) && offers.contains(&false),
+        "{offers:?}"
+    );
+}
+
+#[test]
 fn watches_that_a_busy_server_passes_over_are_restored_on_another_connection() {
     let mut driver = Driver::connected();
     driver.watch(OpCode::GetData, WatchKind::Data, "/a", 7, 0);

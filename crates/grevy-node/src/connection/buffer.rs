@@ -250,6 +250,9 @@ impl OutputBuffer {
     pub(super) fn fill(&mut self, gap: Gap) {
         match gap {
             Gap::Data { .. } if self.copies_data() => gap.copy_into(&mut self.tail),
+            Gap::Lists(_) if self.copies_data() && gap.len() < MOST_BEFORE_COPY => {
+                gap.copy_into(&mut self.tail)
+            }
             Gap::Data { at, data } => self.split_tail(at).push(data.into()),
             Gap::Lists(lists) => {
                 let (earlier, mut done) = (self.earlier.get_or_insert_default(), 0);

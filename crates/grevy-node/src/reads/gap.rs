@@ -34,7 +34,7 @@ impl Gap {
     }
 
     /// Number of bytes that are left out.
-    pub(super) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         match self {
             Self::Data { data, .. } => data.bytes().len(),
             Self::Lists(lists) => lists.iter().map(|it| len_of(&it.pieces)).sum(),

@@ -6,7 +6,7 @@
 //! is disconnected: after ten seconds, or sooner if others need the room. When memory is used up, a moment without progress is enough.
 //!
 //! Before answers use it up, requests for further long answers wait in line. Long answers therefore
-//! stay within the limit, however late a client is disconnected. Only a very long list can exceed the limit. Its *excess* keeps
+//! stay within the limit, however late a client is disconnected. Only a very long list or multiRead can exceed the limit. Its *excess* keeps
 //! further long answers waiting. Pauses get shorter only when the excess threatens the server's memory.
 //!
 //! Long data of znodes are sent from the tree's memory. Their readers share the count, because a write may leave the

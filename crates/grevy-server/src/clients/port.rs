@@ -124,7 +124,7 @@ impl ClientListener {
     async fn move_to(&mut self, wanted: Listen, address: Named) {
         let is_same = |here: &Listen| match wanted.is_every_address() {
             true => here.port == wanted.port && here.is_every_address(),
-            false => self.bound.is_some_and(|it| it.first == address.first),
+            false => self.bound == Some(address),
         };
         if self.here.as_ref().is_some_and(is_same) {
             self.here = Some(wanted);

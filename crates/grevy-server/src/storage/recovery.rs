@@ -183,7 +183,7 @@ fn open_options(config: &Config) -> OpenOptions {
         member: config.member.is_some(),
         accept_lost_mark: config.storage.accept_lost_mark,
         keep_all: config.storage.purge_interval.is_none(),
-        server: config.my_id,
+        server: config.my_id.map(grevy_proto::ServerId),
     }
 }
 
