@@ -19,15 +19,19 @@ pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Epoch>, DiskErr
 /// Makes the note durable. Epoch 0 needs none.
 pub(crate) fn write(disk: &dyn Disk, dir: &Path, epoch: Epoch) -> Result<(), DiskError> {
     let content = format!("{:#018x}\n", Zxid::new(epoch, 0).0);
+    let replace = || disk::replace_file(disk, dir, FILE, TEMPORARY, content.as_bytes());
     match read(disk, dir)? {
         Some(noted) if noted == epoch => Ok(()),
         _ if epoch == Epoch(0) => disk::remove_file(disk, dir, FILE),
         // Each election waits for this, and a new file would take another sync.
-        Some(_) => {
-            let file = disk.open(&dir.join(FILE), OpenMode::Write)?;
-            file.write_at(content.as_bytes(), 0)?;
-            file.sync()
-        }
-        None => disk::replace_file(disk, dir, FILE, TEMPORARY, content.as_bytes()),
+        Some(_) => match disk.open(&dir.join(FILE), OpenMode::Write) {
+            Ok(file) => file
+                .write_at(content.as_bytes(), 0)
+                .and_then(|()| file.sync()),
+            // The file may belong to another user.
+            Err(error) if error.is_denied() => replace(),
+            Err(error) => Err(error),
+        },
+        None => replace(),
     }
 }

@@ -404,6 +404,11 @@ pub(crate) fn read(
     read_from(disk, &dir.join(file.name()), file)
 }
 
+/// Whether `dir` has a sound `currentEpoch` that Grevy has written.
+pub fn is_by_grevy(disk: &dyn Disk, dir: &Path) -> bool {
+    matches!(read(disk, dir, EpochFile::Current), Ok(Some(stored)) if stored.marked.is_some())
+}
+
 /// Reads the epoch that was about to become the current one when the server stopped.
 pub(crate) fn read_unfinished(disk: &dyn Disk, dir: &Path) -> Result<Option<Stored>, DiskError> {
     let file = EpochFile::Current;

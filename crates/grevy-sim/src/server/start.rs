@@ -203,7 +203,11 @@ impl Server {
 
     /// Recovers the state from a disk, as the server does.
     pub(crate) fn open(&self, ctx: &Context, disk: &MemDisk) -> Result<StartData, StartError> {
-        self.open_with(ctx, disk, Self::open_options(&ctx.options))
+        let options = OpenOptions {
+            server: Some(self.id()),
+            ..Self::open_options(&ctx.options)
+        };
+        self.open_with(ctx, disk, options)
     }
 
     /// Recovers the state from a disk, with these options for the storage.

@@ -319,7 +319,7 @@ impl Recovery<'_> {
             )));
         }
         let abandoned = through.unfinished.into_iter().map(|it| it.name).collect();
-        let is_own = survey.mark.is_some_and(|mark| mark.zxid >= candidate.zxid) && has_name;
+        let is_own = survey.has_written(candidate) && has_name;
         if holds.is_none() && !is_own {
             // Servers before 3.6 do not write the snapshot's last zxid, but its znodes tell it.
             let newest = snapshot::newest_change(disk, path, candidate.compression)?;
@@ -356,10 +356,9 @@ impl Recovery<'_> {
     /// Whether a snapshot counts by its content, and another server may have written it. Such a server
     /// changes znodes that it has written already, and only the log has these changes.
     fn is_doubtful_copy(&self, survey: &Survey, candidate: &Candidate) -> bool {
-        let is_own = survey.mark.is_some_and(|mark| mark.zxid >= candidate.zxid)
-            && !survey.java_since
-            && survey.inherited.is_none_or(|last| last < candidate.zxid);
-        !candidate.tells_its_begin() && !is_own && candidate.zxid > Zxid::ZERO
+        !candidate.tells_its_begin()
+            && !survey.has_written(candidate)
+            && candidate.zxid > Zxid::ZERO
     }
 
     /// Continues from a snapshot taken during writes, although the log after it is missing. The

@@ -40,6 +40,8 @@ struct Judged {
     start: Start,
     accepted: Epoch,
     current: Epoch,
+    /// Whether the history may lack transactions, and the server goes on with it because it runs alone.
+    lacks_alone: bool,
 }
 
 impl Judged {
@@ -64,20 +66,24 @@ impl Judged {
         read.find(|file| *file > mark.zxid && mark.file != Some(*file))
     }
 
-    /// The last transaction before a Java server ran alone. Such a server stays in the epoch, and writes no epoch file.
+    /// The last transaction before a Java server ran alone, or an earlier one. Such a server stays in the epoch,
+    /// writes no epoch file, and takes a snapshot when it starts.
     fn java_departure(&self) -> Option<Zxid> {
-        let Survey {
-            accepted,
-            current,
-            mark,
-            ..
-        } = self.survey;
-        let are_own = accepted?.marked.and(current?.marked).is_some();
-        let is_same_epoch = mark?.zxid.epoch() == self.history.replayed.last.epoch();
-        let first = self
-            .first_foreign_log()
-            .filter(|_| are_own && is_same_epoch)?;
-        Some(Zxid(first.0 - 1))
+        let (survey, replayed) = (&self.survey, &self.history.replayed);
+        let (mark, current) = survey.mark.zip(survey.current)?;
+        // A learner leaves later logs, too, if it ends while it cuts its history. It has promised a later epoch then.
+        let is_settled = current.marked == Some(true) && survey.accepted == Some(current);
+        let has_snapshot = self
+            .history
+            .snapshot
+            .iter()
+            .any(|(_, at, _)| *at >= mark.zxid);
+        let is_same_epoch = mark.zxid.epoch() == replayed.last.epoch();
+        self.first_foreign_log()
+            .filter(|_| is_settled && has_snapshot && is_same_epoch)?;
+        let mut ends = replayed.files.iter().map(|it| it.end);
+        let own = ends.find(|end| Some(end.file) == mark.file);
+        Some(own.map_or(mark.zxid, |end| end.zxid))
     }
 }
 
@@ -91,6 +97,7 @@ impl Recovery<'_> {
         match self.judge(survey, visitor) {
             Err(error) if is_waived && error.is_of_history() => {
                 let mut survey = self.survey()?;
+                survey.incomplete |= survey.may_lack();
                 survey.trust = Trust::Waived;
                 self.judge(survey, visitor)
             }
@@ -111,6 +118,7 @@ impl Recovery<'_> {
         let start = self.begin_with(&mut survey, &history)?;
         self.judge_names(&mut survey, &history, &start);
         let (accepted, mut current) = self.check_epochs(&mut survey, &history, &start)?;
+        let lacks_alone = survey.incomplete && !self.options.member;
         // A server that runs alone has nobody to ask; a member has the others.
         survey.incomplete &= self.options.member && start != Start::Empty;
         if let Start::History { zxid, .. } = start {
@@ -133,6 +141,7 @@ impl Recovery<'_> {
             start,
             accepted,
             current,
+            lacks_alone,
         })
     }
 
@@ -409,6 +418,10 @@ impl Recovery<'_> {
                 removed => removed?,
             }
         }
+        // The files and the mark are about to change. They will no longer show that something is missing.
+        if survey.incomplete {
+            incomplete::write(disk, self.snapshots)?;
+        }
         for name in &history.abandoned {
             apart::rename(disk, self.snapshots, name)?;
             disk.sync_dir(self.snapshots)?;
@@ -432,18 +445,13 @@ impl Recovery<'_> {
         } else if survey.other_entered {
             epochs::forget_voters(disk, self.snapshots)?;
         }
-        if let Some((server, last)) = self.options.server.zip(judged.java_departure()) {
+        // A history that may lack transactions must not return to its ensemble as a whole one.
+        let lacking = judged.lacks_alone.then(|| judged.start.zxid());
+        if let Some((server, last)) = self.options.server.zip(judged.java_departure().or(lacking)) {
             epochs::note_run_alone(disk, self.snapshots, server, last)?;
         }
         if let Some(current) = survey.current {
             entered::write(disk, self.snapshots, current.epoch)?;
-        }
-        // The mark is about to be rewritten. It will no longer show that something is missing.
-        if survey.incomplete {
-            incomplete::write(disk, self.snapshots)?;
-        } else if incomplete::is_there(disk, self.snapshots)? {
-            disk.remove(&incomplete::path(self.snapshots))?;
-            disk.sync_dir(self.snapshots)?;
         }
         Ok(())
     }
@@ -487,14 +495,22 @@ impl Recovery<'_> {
             self.options.log.clone(),
             self.resume_at(survey, &judged.history, &judged.start),
         )?;
-        if survey.incomplete {
-            epochs.remove_when_complete(incomplete::path(self.snapshots));
+        if awaits_mark {
+            // A crash between two marked files would make the Java server's look cut short.
+            epochs.write_both()?;
         }
         epochs.set_marked(marked);
         match marked {
             true if all(true) => {}
             true => epochs.write_both()?,
             false => self.remove_mark()?,
+        }
+        // The note goes last, because the epoch may have been lowered in its place.
+        if survey.incomplete {
+            epochs.remove_when_complete(incomplete::path(self.snapshots));
+        } else if incomplete::is_there(&**self.disk, self.snapshots)? {
+            self.disk.remove(&incomplete::path(self.snapshots))?;
+            self.disk.sync_dir(self.snapshots)?;
         }
         Ok((log, epochs))
     }

@@ -350,6 +350,13 @@ impl Recovery<'_> {
 }
 
 impl Survey {
+    /// Whether Grevy has certainly written a snapshot.
+    pub(super) fn has_written(&self, snapshot: &Candidate) -> bool {
+        self.mark.is_some_and(|mark| mark.zxid >= snapshot.zxid)
+            && !self.java_since
+            && self.inherited.is_none_or(|last| last < snapshot.zxid)
+    }
+
     /// Whether another server created the directory and Grevy has never written to it.
     pub(super) fn is_foreign(&self) -> bool {
         let stored = [self.accepted, self.current];

@@ -492,6 +492,14 @@ fn a_snapshot_taken_while_a_java_server_wrote_starts_alone() {
         let about_log = |note: String| note.contains("if this server had a dataLogDir");
         let has_log = what.ends_with("log is there");
         assert_eq!(told.into_iter().any(about_log), !has_log, "{what}");
+        // The server has ended before it could write a snapshot of its own.
+        disk.kill();
+        let (again, _) = look_at_tree(&disk, member()).unwrap();
+        assert_eq!(
+            (again.start.zxid(), again.is_fuzzy),
+            (z(0, last), is_fuzzy),
+            "{what}"
+        );
     }
 }
 

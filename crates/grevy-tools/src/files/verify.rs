@@ -7,6 +7,7 @@ use crate::output::{self, Output};
 use clap::Args;
 use grevy_proto::txn::TxnEntry;
 use grevy_proto::{Decode, Zxid};
+use grevy_storage::epochs;
 use grevy_storage::log::{LogReader, MAX_ENTRY, Step, follows};
 use grevy_storage::mark::{self, MarkFound};
 use grevy_storage::names::Name;
@@ -146,7 +147,8 @@ fn check_logs(
     let states: Vec<_> = snapshots.iter().map(|it| it.zxid).collect();
     let marked = match mark::read(&RealDisk, &dirs.logs())? {
         MarkFound::Whole(mark, _) => mark.file.max(Some(mark.zxid)),
-        MarkFound::Missing | MarkFound::Damaged => None,
+        MarkFound::Missing if !epochs::is_by_grevy(&RealDisk, &dirs.snapshots()) => None,
+        MarkFound::Missing | MarkFound::Damaged => Some(Zxid(i64::MAX)),
     };
     let (mut before, mut was_inherited) = (None, false);
     for (first, path) in super::logs(&dirs.logs())? {

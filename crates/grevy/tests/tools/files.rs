@@ -426,6 +426,12 @@ fn a_gap_that_ends_at_a_snapshot_is_damage_only_among_the_servers_own_logs() {
     let gone = logs[behind_snapshot().unwrap() - 1];
     fs::remove_file(data.join(format!("version-2/log.{gone:x}"))).unwrap();
     assert_eq!(run(&["verify", text(&data)]).0, 1);
+    fs::remove_file(data.join("version-2/grevy.durable")).unwrap();
+    assert!(
+        run(&["verify", text(&data)])
+            .1
+            .contains("are missing between")
+    );
     fs::write(data.join("version-2/grevy.inherited"), "0xffff\n").unwrap();
     let (code, out, _) = run(&["verify", text(&data)]);
     assert!(code == 0 && out.contains("only in a snapshot"), "{out}");
