@@ -63,6 +63,8 @@ pub struct Epochs {
     departure: Option<Zxid>,
     /// The file that says that the history may lack something.
     incomplete: Option<PathBuf>,
+    /// The note of incompleteness at a server that runs alone. The note stays while the server could return to its ensemble unchanged.
+    incomplete_as_member: Option<PathBuf>,
 }
 
 /// An epoch as it is in a file.
@@ -140,6 +142,7 @@ impl Epochs {
             origin: None,
             departure: None,
             incomplete: None,
+            incomplete_as_member: None,
         }
     }
 
@@ -177,7 +180,22 @@ impl Epochs {
         }
         write_origin(&*self.disk, &self.dir, origin)?;
         self.origin = Some(origin.to_owned());
-        Ok(())
+        match self.incomplete_as_member.take() {
+            Some(file) => Ok(self.remove_note(&file)?),
+            None => Ok(()),
+        }
+    }
+
+    /// Sets the file that says that the ensemble's history may lack something. The origin of a server that runs alone removes it.
+    pub(crate) fn remove_with_next_origin(&mut self, incomplete: PathBuf) {
+        self.incomplete_as_member = Some(incomplete);
+    }
+
+    fn remove_note(&self, file: &Path) -> Result<(), DiskError> {
+        match self.disk.remove(file) {
+            Err(error) if !error.is_not_found() => Err(error),
+            _ => self.disk.sync_dir(&self.dir),
+        }
     }
 
     /// Sets the files that say that nothing was ever promised; the first promise removes them.
@@ -241,10 +259,7 @@ impl Epochs {
     pub fn set_current(&mut self, epoch: Epoch) -> Result<(), EpochError> {
         self.write_current(epoch)?;
         if let Some(file) = &self.incomplete {
-            match self.disk.remove(file) {
-                Err(error) if !error.is_not_found() => return Err(error.into()),
-                _ => self.disk.sync_dir(&self.dir)?,
-            }
+            self.remove_note(file)?;
             self.incomplete = None;
         }
         Ok(())
@@ -369,19 +384,28 @@ pub(crate) fn forget_voters(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError
     departure::write(disk, dir, None)
 }
 
-/// Notes that `server` has run alone behind the transaction `last`, if the origin names several voters.
+/// Notes that `server` has run alone behind the transaction `last`, unless the origin has one voter already.
 pub(crate) fn note_run_alone(
     disk: &dyn Disk,
     dir: &Path,
     server: ServerId,
     last: Zxid,
 ) -> Result<(), DiskError> {
-    let is_shared = |origin: &String| origin.split(' ').nth(1).is_some_and(|it| it.contains(':'));
-    let Some(origin) = read_origin(disk, dir)?.filter(is_shared) else {
+    let Some(origin) = read_origin(disk, dir)?.filter(|it| names_no_single_voter(it)) else {
         return Ok(());
     };
     departure::write(disk, dir, Some(last))?;
     write_origin(disk, dir, &with_voters(&origin, &format!("{}/1", server.0)))
+}
+
+/// Whether the origin in `dir` says that other servers may have the history, too.
+pub(crate) fn may_be_shared(disk: &dyn Disk, dir: &Path) -> Result<bool, DiskError> {
+    Ok(read_origin(disk, dir)?.is_some_and(|it| names_no_single_voter(&it)))
+}
+
+fn names_no_single_voter(origin: &str) -> bool {
+    let voters = origin.split(' ').nth(1).unwrap_or(UNKNOWN);
+    voters == UNKNOWN || voters.contains(':')
 }
 
 /// Returns the origin with an unknown number and these voters.

@@ -40,7 +40,7 @@ struct Judged {
     start: Start,
     accepted: Epoch,
     current: Epoch,
-    /// Whether the history may lack transactions, and the server goes on with it because it runs alone.
+    /// Whether an ensemble's history may lack transactions, and the server goes on with it because it runs alone.
     lacks_alone: bool,
 }
 
@@ -118,7 +118,11 @@ impl Recovery<'_> {
         let start = self.begin_with(&mut survey, &history)?;
         self.judge_names(&mut survey, &history, &start);
         let (accepted, mut current) = self.check_epochs(&mut survey, &history, &start)?;
-        let lacks_alone = survey.incomplete && !self.options.member;
+        let lacks_alone = survey.incomplete
+            && !self.options.member
+            && !self.options.accept_lost_mark
+            && matches!(start, Start::History { .. })
+            && epochs::may_be_shared(&**self.disk, self.snapshots)?;
         // A server that runs alone has nobody to ask; a member has the others.
         survey.incomplete &= self.options.member && start != Start::Empty;
         if let Start::History { zxid, .. } = start {
@@ -419,7 +423,7 @@ impl Recovery<'_> {
             }
         }
         // The files and the mark are about to change. They will no longer show that something is missing.
-        if survey.incomplete {
+        if survey.incomplete || judged.lacks_alone {
             incomplete::write(disk, self.snapshots)?;
         }
         for name in &history.abandoned {
@@ -445,9 +449,7 @@ impl Recovery<'_> {
         } else if survey.other_entered {
             epochs::forget_voters(disk, self.snapshots)?;
         }
-        // A history that may lack transactions must not return to its ensemble as a whole one.
-        let lacking = judged.lacks_alone.then(|| judged.start.zxid());
-        if let Some((server, last)) = self.options.server.zip(judged.java_departure().or(lacking)) {
+        if let Some((server, last)) = self.options.server.zip(judged.java_departure()) {
             epochs::note_run_alone(disk, self.snapshots, server, last)?;
         }
         if let Some(current) = survey.current {
@@ -508,6 +510,8 @@ impl Recovery<'_> {
         // The note goes last, because the epoch may have been lowered in its place.
         if survey.incomplete {
             epochs.remove_when_complete(incomplete::path(self.snapshots));
+        } else if judged.lacks_alone {
+            epochs.remove_with_next_origin(incomplete::path(self.snapshots));
         } else if incomplete::is_there(&**self.disk, self.snapshots)? {
             self.disk.remove(&incomplete::path(self.snapshots))?;
             self.disk.sync_dir(self.snapshots)?;

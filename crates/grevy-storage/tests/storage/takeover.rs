@@ -884,14 +884,22 @@ fn a_crash_while_a_learner_cuts_its_history_is_no_run_alone() {
 }
 
 #[test]
-fn an_incomplete_member_that_starts_alone_has_left_its_ensemble_before_any_write() {
+fn an_incomplete_member_that_starts_alone_stays_incomplete_until_it_has_an_origin_of_its_own() {
     let disk = shared_history();
-    assert_eq!(origin_after_start(&disk, &options()).0, "7 1:2:3/2");
-    disk.put(path("grevy.incomplete"), b"");
-    assert_eq!(
-        origin_after_start(&disk, &options()),
-        ("0 2/1".to_owned(), Some(z(1, 5)))
-    );
+    disk.lose(path(MARK_FILE));
+    for has_written in [false, true] {
+        let (mut opened, _) = open(&disk).unwrap();
+        assert!(!opened.recovered.is_incomplete);
+        if has_written {
+            opened.epochs.set_origin("0 2/1").unwrap();
+        }
+        drop(opened);
+        disk.kill();
+        let (opened, _) = open_with(&disk, member()).unwrap();
+        assert_eq!(opened.recovered.is_incomplete, !has_written);
+        drop(opened);
+        disk.kill();
+    }
 }
 
 #[test]
