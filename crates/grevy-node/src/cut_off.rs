@@ -5,7 +5,7 @@
 //! leader. A learner counts as cut off if those that tell nothing are a quorum together with the leader.
 //!
 //! A quorum may also have left the leader, whose end a follower has missed. That follower leaves, too, so that its clients can stay.
-//! The same holds if the leader's own server takes part in an election again, for example on another machine.
+//! A follower also leaves a silent leader whose server takes part in an election again, for example on another machine.
 
 use crate::clients::Clients;
 use crate::connection::CloseReason;

@@ -8,10 +8,10 @@
 //! which is common when a leader is lost. ZooKeeper ignores the folder.
 
 use crate::disk::{Disk, DiskError, File, OpenMode};
-use crate::epochs::ORIGIN;
 use crate::log::{self, Log};
 use crate::mark::{self, MARK_FILE, MarkFound};
 use crate::names;
+use crate::origin::ORIGIN;
 use crate::snapshot;
 use crate::store::{Dirs, Store, VERSION, list_or_nothing};
 use grevy_proto::Zxid;

@@ -6,23 +6,17 @@
 //! missing mark. A file without it shows that a Java server has set the epoch since.
 
 use crate::disk::{self, Disk, DiskError};
-use crate::{departure, entered, incomplete};
-use grevy_proto::{Epoch, ServerId, Zxid};
+use crate::{departure, entered, incomplete, origin};
+use grevy_proto::{Epoch, Zxid};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+pub use crate::origin::read_origin;
+
 /// Files longer than this hold no epoch.
 const MAX_LEN: usize = 256;
-const OURS: &str = "grevy";
-/// File that tells which history this is, and which voters had to agree on it. Java servers ignore it.
-pub(crate) const ORIGIN: &str = "grevy.origin";
-const ORIGIN_TEMPORARY: &str = "grevy.origin.tmp";
-/// The longest text that is read back from it.
-const MAX_ORIGIN: usize = 64 * 1024;
-/// The field of an origin whose voters are unknown.
-const UNKNOWN: &str = "-";
-
+pub(crate) const OURS: &str = "grevy";
 /// One of the two promises.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EpochFile {
@@ -61,10 +55,10 @@ pub struct Epochs {
     initialize: Vec<PathBuf>,
     origin: Option<String>,
     departure: Option<Zxid>,
-    /// The file that says that the history may lack something.
-    incomplete: Option<PathBuf>,
-    /// The note of incompleteness at a server that runs alone. The note stays while the server could return to its ensemble unchanged.
-    incomplete_as_member: Option<PathBuf>,
+    /// Whether a file says that the history may lack something.
+    is_incomplete: bool,
+    /// Whether this server runs alone, and keeps that file while it could return to its ensemble unchanged.
+    is_incomplete_as_member: bool,
 }
 
 /// An epoch as it is in a file.
@@ -141,8 +135,8 @@ impl Epochs {
             initialize: Vec::new(),
             origin: None,
             departure: None,
-            incomplete: None,
-            incomplete_as_member: None,
+            is_incomplete: false,
+            is_incomplete_as_member: false,
         }
     }
 
@@ -178,24 +172,17 @@ impl Epochs {
         if self.origin() == Some(origin) {
             return Ok(());
         }
-        write_origin(&*self.disk, &self.dir, origin)?;
+        origin::write(&*self.disk, &self.dir, origin)?;
         self.origin = Some(origin.to_owned());
-        match self.incomplete_as_member.take() {
-            Some(file) => Ok(self.remove_note(&file)?),
-            None => Ok(()),
+        if std::mem::take(&mut self.is_incomplete_as_member) {
+            incomplete::remove(&*self.disk, &self.dir)?;
         }
+        Ok(())
     }
 
-    /// Sets the file that says that the ensemble's history may lack something. The origin of a server that runs alone removes it.
-    pub(crate) fn remove_with_next_origin(&mut self, incomplete: PathBuf) {
-        self.incomplete_as_member = Some(incomplete);
-    }
-
-    fn remove_note(&self, file: &Path) -> Result<(), DiskError> {
-        match self.disk.remove(file) {
-            Err(error) if !error.is_not_found() => Err(error),
-            _ => self.disk.sync_dir(&self.dir),
-        }
+    /// Keeps the note of an incomplete history until this server, which runs alone, gets an origin of its own.
+    pub(crate) fn complete_with_next_origin(&mut self) {
+        self.is_incomplete_as_member = true;
     }
 
     /// Sets the files that say that nothing was ever promised; the first promise removes them.
@@ -203,15 +190,15 @@ impl Epochs {
         self.initialize = initialize;
     }
 
-    /// Sets the file that says that the history may lack something; a complete history removes it.
-    pub(crate) fn remove_when_complete(&mut self, incomplete: PathBuf) {
-        self.incomplete = Some(incomplete);
+    /// Keeps the note of an incomplete history until a leader's history has taken its place.
+    pub(crate) fn complete_with_next_epoch(&mut self) {
+        self.is_incomplete = true;
     }
 
     /// Whether the history may lack something that this server had acknowledged.
     /// [`set_current`](Self::set_current) ends that: the history is then a leader's.
     pub fn is_incomplete(&self) -> bool {
-        self.incomplete.is_some()
+        self.is_incomplete
     }
 
     /// The newest epoch in which this server has promised to follow a leader.
@@ -244,23 +231,24 @@ impl Epochs {
 
     /// Makes it durable that the history may lack something, until the next epoch is entered.
     pub fn mark_incomplete(&mut self) -> Result<(), DiskError> {
-        let file = incomplete::write(&*self.disk, &self.dir)?;
-        self.incomplete = Some(file);
+        incomplete::write(&*self.disk, &self.dir)?;
+        self.is_incomplete = true;
         Ok(())
     }
 
     /// Like [`Epochs::mark_incomplete`], before a leader's snapshot at `zxid` gets its name.
     pub(crate) fn announce_snapshot(&mut self, zxid: Zxid) -> Result<(), DiskError> {
-        self.incomplete = Some(incomplete::announce(&*self.disk, &self.dir, zxid)?);
+        incomplete::announce(&*self.disk, &self.dir, zxid)?;
+        self.is_incomplete = true;
         Ok(())
     }
 
     /// Makes it durable that the history is now that of the leader of `epoch`.
     pub fn set_current(&mut self, epoch: Epoch) -> Result<(), EpochError> {
         self.write_current(epoch)?;
-        if let Some(file) = &self.incomplete {
-            self.remove_note(file)?;
-            self.incomplete = None;
+        if self.is_incomplete() {
+            incomplete::remove(&*self.disk, &self.dir)?;
+            self.is_incomplete = false;
         }
         Ok(())
     }
@@ -306,16 +294,14 @@ impl Epochs {
 
     /// Writes all files from memory, after somebody has deleted them.
     pub fn write_anew(&mut self) -> Result<(), EpochError> {
-        if self.is_incomplete() {
-            self.mark_incomplete()?;
+        if self.is_incomplete() || self.is_incomplete_as_member {
+            incomplete::write(&*self.disk, &self.dir)?;
         }
         if self.departure.is_some() {
             departure::write(&*self.disk, &self.dir, self.departure)?;
         }
-        if let Some(origin) = self.origin.take() {
-            let written = self.set_origin(&origin);
-            self.origin = Some(origin);
-            written?;
+        if let Some(text) = &self.origin {
+            origin::write(&*self.disk, &self.dir, text)?;
         }
         Ok(self.write_both()?)
     }
@@ -352,71 +338,6 @@ impl Epochs {
             content.as_bytes(),
         )
     }
-}
-
-/// Reads the origin of the history in `dir`, as set by [`Epochs::set_origin`]. A damaged file counts
-/// as none: callers then assume more voters, not fewer.
-pub fn read_origin(disk: &dyn Disk, dir: &Path) -> Result<Option<String>, DiskError> {
-    let content = disk::read_small(disk, &dir.join(ORIGIN), MAX_ORIGIN)?;
-    let content = content.and_then(|content| String::from_utf8(content).ok());
-    Ok(content.and_then(|content| {
-        let (origin, _) = content.split_once('\n')?;
-        (content == sealed(origin)).then(|| origin.to_owned())
-    }))
-}
-
-fn write_origin(disk: &dyn Disk, dir: &Path, origin: &str) -> Result<(), DiskError> {
-    disk::replace_file(
-        disk,
-        dir,
-        ORIGIN,
-        ORIGIN_TEMPORARY,
-        sealed(origin).as_bytes(),
-    )
-}
-
-/// Marks the number and the voters of the history as unknown. The servers that were given up stay in the origin.
-pub(crate) fn forget_voters(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
-    let Some(origin) = read_origin(disk, dir)? else {
-        return Ok(());
-    };
-    write_origin(disk, dir, &with_voters(&origin, UNKNOWN))?;
-    departure::write(disk, dir, None)
-}
-
-/// Notes that `server` has run alone behind the transaction `last`, unless the origin has one voter already.
-pub(crate) fn note_run_alone(
-    disk: &dyn Disk,
-    dir: &Path,
-    server: ServerId,
-    last: Zxid,
-) -> Result<(), DiskError> {
-    let Some(origin) = read_origin(disk, dir)?.filter(|it| names_no_single_voter(it)) else {
-        return Ok(());
-    };
-    departure::write(disk, dir, Some(last))?;
-    write_origin(disk, dir, &with_voters(&origin, &format!("{}/1", server.0)))
-}
-
-/// Whether the origin in `dir` says that other servers may have the history, too.
-pub(crate) fn may_be_shared(disk: &dyn Disk, dir: &Path) -> Result<bool, DiskError> {
-    Ok(read_origin(disk, dir)?.is_some_and(|it| names_no_single_voter(&it)))
-}
-
-fn names_no_single_voter(origin: &str) -> bool {
-    let voters = origin.split(' ').nth(1).unwrap_or(UNKNOWN);
-    voters == UNKNOWN || voters.contains(':')
-}
-
-/// Returns the origin with an unknown number and these voters.
-fn with_voters(origin: &str, voters: &str) -> String {
-    let fields = ["0", voters].into_iter().chain(origin.split(' ').skip(2));
-    fields.collect::<Vec<_>>().join(" ")
-}
-
-/// Forgets the origin of a history that is gone.
-pub(crate) fn remove_origin(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
-    disk::remove_file(disk, dir, ORIGIN)
 }
 
 /// Reads an epoch; `None` if there is no such file.
@@ -456,15 +377,6 @@ fn read_from(disk: &dyn Disk, path: &Path, file: EpochFile) -> Result<Option<Sto
             content: content.into_owned(),
         }),
     }
-}
-
-/// Returns the content of the file of origin.
-fn sealed(origin: &str) -> String {
-    let covered = format!("origin {origin}");
-    format!(
-        "{origin}\n{OURS} {:08x}\n",
-        crc32fast::hash(covered.as_bytes())
-    )
 }
 
 fn encode(file: EpochFile, epoch: Epoch, marked: bool) -> String {
@@ -614,7 +526,7 @@ mod tests {
             epochs.origin().map(str::to_owned)
         };
         assert_eq!(reads(&disk).as_deref(), Some("77 1:2:3/2"));
-        let path = Path::new(DIR).join(ORIGIN);
+        let path = Path::new(DIR).join(origin::ORIGIN);
         for bit in 0..disk.content(&path).unwrap().len() * 8 {
             let rotten = disk.fork();
             rotten.flip_bit(&path, bit);

@@ -6,7 +6,7 @@
 use crate::disk::{self, Disk, DiskError};
 use crate::store::list_or_nothing;
 use grevy_proto::Zxid;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 const FILE: &str = "grevy.incomplete";
 const TEMPORARY: &str = "grevy.incomplete.new";
@@ -19,13 +19,18 @@ pub(crate) fn is_there(disk: &dyn Disk, dir: &Path) -> Result<bool, DiskError> {
     Ok(names.iter().any(|name| name == FILE))
 }
 
-/// Leaves the note, durably, and says where it is. An announced snapshot stays in the note.
-pub(crate) fn write(disk: &dyn Disk, dir: &Path) -> Result<PathBuf, DiskError> {
+/// Leaves the note, durably. An announced snapshot stays in the note.
+pub(crate) fn write(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
     replace(disk, dir, &content(disk, dir)?)
 }
 
+/// Removes the note, durably.
+pub(crate) fn remove(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
+    disk::remove_file(disk, dir, FILE)
+}
+
 /// Like [`write()`], and announces a leader's snapshot at `zxid`.
-pub(crate) fn announce(disk: &dyn Disk, dir: &Path, zxid: Zxid) -> Result<PathBuf, DiskError> {
+pub(crate) fn announce(disk: &dyn Disk, dir: &Path, zxid: Zxid) -> Result<(), DiskError> {
     replace(disk, dir, line(zxid).as_bytes())
 }
 
@@ -39,15 +44,9 @@ fn line(zxid: Zxid) -> String {
 }
 
 fn content(disk: &dyn Disk, dir: &Path) -> Result<Vec<u8>, DiskError> {
-    Ok(disk::read_small(disk, &path(dir), MAX_LEN)?.unwrap_or_default())
+    Ok(disk::read_small(disk, &dir.join(FILE), MAX_LEN)?.unwrap_or_default())
 }
 
-fn replace(disk: &dyn Disk, dir: &Path, content: &[u8]) -> Result<PathBuf, DiskError> {
-    disk::replace_file(disk, dir, FILE, TEMPORARY, content)?;
-    Ok(path(dir))
-}
-
-/// Path of the note.
-pub(crate) fn path(dir: &Path) -> PathBuf {
-    dir.join(FILE)
+fn replace(disk: &dyn Disk, dir: &Path, content: &[u8]) -> Result<(), DiskError> {
+    disk::replace_file(disk, dir, FILE, TEMPORARY, content)
 }

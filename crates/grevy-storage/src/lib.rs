@@ -8,6 +8,7 @@ pub mod inherited;
 pub mod log;
 pub mod mark;
 pub mod names;
+mod origin;
 pub mod pace;
 pub mod purge;
 pub mod recovery;

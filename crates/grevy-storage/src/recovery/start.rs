@@ -5,11 +5,11 @@ use super::repair::{rename_strays, repair};
 use super::survey::{Recovery, Survey, Trust};
 use super::{Note, Recover, Recovered, RecoveryError, Start, strays};
 use crate::disk::{DiskError, OpenMode};
-use crate::entered;
-use crate::epochs::{self, EpochFile, Epochs, Stored};
+use crate::epochs::{EpochFile, Epochs, Stored};
 use crate::log::{Log, Resume};
 use crate::mark::{self, End, MARK_FILE, MarkFound};
 use crate::{apart, incomplete, inherited, names, own_logs, snapshot};
+use crate::{entered, origin};
 use grevy_proto::{Epoch, Zxid};
 use std::path::{Path, PathBuf};
 
@@ -59,11 +59,11 @@ impl Judged {
         }
     }
 
-    /// The first log that another server has begun since the mark was made. Grevy notes a file in the mark before beginning it.
-    fn first_foreign_log(&self) -> Option<Zxid> {
-        let mark = self.survey.mark.filter(|_| !self.survey.is_copy)?;
+    /// Whether another server has begun a log since the mark was made. Grevy notes a file in the mark before beginning it.
+    fn has_foreign_log(&self) -> bool {
+        let mark = self.survey.mark.filter(|_| !self.survey.is_copy);
         let mut read = self.history.replayed.files.iter().map(|it| it.end.file);
-        read.find(|file| *file > mark.zxid && mark.file != Some(*file))
+        mark.is_some_and(|mark| read.any(|file| file > mark.zxid && mark.file != Some(file)))
     }
 
     /// The last transaction before a Java server ran alone, or an earlier one. Such a server stays in the epoch,
@@ -79,8 +79,9 @@ impl Judged {
             .iter()
             .any(|(_, at, _)| *at >= mark.zxid);
         let is_same_epoch = mark.zxid.epoch() == replayed.last.epoch();
-        self.first_foreign_log()
-            .filter(|_| is_settled && has_snapshot && is_same_epoch)?;
+        if !(is_settled && has_snapshot && is_same_epoch && self.has_foreign_log()) {
+            return None;
+        }
         let mut ends = replayed.files.iter().map(|it| it.end);
         let own = ends.find(|end| Some(end.file) == mark.file);
         Some(own.map_or(mark.zxid, |end| end.zxid))
@@ -122,7 +123,7 @@ impl Recovery<'_> {
             && !self.options.member
             && !self.options.accept_lost_mark
             && matches!(start, Start::History { .. })
-            && epochs::may_be_shared(&**self.disk, self.snapshots)?;
+            && origin::may_be_shared(&**self.disk, self.snapshots)?;
         // A server that runs alone has nobody to ask; a member has the others.
         survey.incomplete &= self.options.member && start != Start::Empty;
         if let Start::History { zxid, .. } = start {
@@ -445,12 +446,12 @@ impl Recovery<'_> {
         self.note_origin(judged)?;
         own_logs::note(disk, self.snapshots, self.logs)?;
         if survey.begins_anew {
-            epochs::remove_origin(disk, self.snapshots)?;
+            origin::remove(disk, self.snapshots)?;
         } else if survey.other_entered {
-            epochs::forget_voters(disk, self.snapshots)?;
+            origin::forget_voters(disk, self.snapshots)?;
         }
         if let Some((server, last)) = self.options.server.zip(judged.java_departure()) {
-            epochs::note_run_alone(disk, self.snapshots, server, last)?;
+            origin::note_run_alone(disk, self.snapshots, server, last)?;
         }
         if let Some(current) = survey.current {
             entered::write(disk, self.snapshots, current.epoch)?;
@@ -464,7 +465,7 @@ impl Recovery<'_> {
             return Ok(());
         };
         let survey = &judged.survey;
-        match survey.is_foreign() || judged.first_foreign_log().is_some() {
+        match survey.is_foreign() || judged.has_foreign_log() {
             true if survey.inherited.is_none_or(|known| known < zxid) => {
                 inherited::write(&**self.disk, self.snapshots, zxid)
             }
@@ -509,12 +510,11 @@ impl Recovery<'_> {
         }
         // The note goes last, because the epoch may have been lowered in its place.
         if survey.incomplete {
-            epochs.remove_when_complete(incomplete::path(self.snapshots));
+            epochs.complete_with_next_epoch();
         } else if judged.lacks_alone {
-            epochs.remove_with_next_origin(incomplete::path(self.snapshots));
+            epochs.complete_with_next_origin();
         } else if incomplete::is_there(&**self.disk, self.snapshots)? {
-            self.disk.remove(&incomplete::path(self.snapshots))?;
-            self.disk.sync_dir(self.snapshots)?;
+            incomplete::remove(&**self.disk, self.snapshots)?;
         }
         Ok((log, epochs))
     }

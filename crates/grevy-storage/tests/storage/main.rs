@@ -9,6 +9,7 @@ mod deleted;
 mod document;
 mod examine;
 mod full;
+mod notes;
 mod prepared;
 mod range;
 mod reach;
